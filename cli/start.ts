@@ -39,8 +39,8 @@ export async function start(
   }
   if (args[0] === "serve") maybeRestartWithV8Flags();
   // ⛔ Empty the runtime's store of public root CAs. Otherwise a certificate from a public CA would
-  // be accepted as a node's. A compiled program can't tell whether the store is already loaded, so
-  // it must do this before any imported module can use TLS.
+  // be accepted as a node's. Emptying works only before the first use of TLS, and the compiled
+  // executable can't detect an earlier use. So it empties the store before importing the program.
   if (Deno.build.standalone) emptyRootStore();
   const { runProgram } = await import("./program.ts");
   // In a checkout, that import may have needed the public CAs to download all dependencies.

@@ -30,8 +30,9 @@ interface Session {
 }
 
 /**
- * Writes to a new connection whenever the token changes, and reads the outstanding responses of the
- * old one first. Each write must contain whole requests.
+ * A connection that reconnects when the login token changes. Writes go to the new connection at
+ * once. Reads first return the outstanding responses of the old one. Each write must contain whole
+ * requests.
  */
 export class RenewedConnection implements LoadConnection {
   readonly remote: string;

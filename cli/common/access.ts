@@ -110,10 +110,10 @@ export function hasLogin(flags: AccessFlags): boolean {
 }
 
 /**
- * Locates the token that `walrus cli login` has saved for these connection flags. ⛔ Each
- * combination of addresses and CA has its own, so a token is never sent to another server, or
- * without TLS. The path of the client certificate counts too: a saved token would otherwise
- * override the user that the certificate names.
+ * Locates the token that `walrus cli login` has saved for these connection flags. ⛔ Tokens are
+ * saved separately for each combination of addresses, CA and client certificate path. So a token
+ * is never sent to another server or without TLS, and never overrides the user of another
+ * certificate.
  */
 export function savedLoginOf(flags: AccessFlags): SavedLogin | null {
   return SavedLogin.of({

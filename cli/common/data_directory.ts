@@ -16,9 +16,9 @@ import { FailureError } from "./exit.ts";
 const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mountinfo" };
 
 /**
- * Validates the data directory, and creates it if it will contain a log file. Rejects a new
- * directory that contains unrelated files. Also rejects an empty directory whose disk isn't
- * mounted, because the node would start without data.
+ * Validates the data directory. If the node's logging output goes to a file inside it, also creates
+ * it. A directory that no node has used yet is rejected if it contains unrelated files, or if its
+ * disk is in `fstab` but not mounted.
  *
  * @throws {FailureError}
  */
@@ -78,9 +78,9 @@ function isNodeFile(name: string): boolean {
 }
 
 /**
- * Returns a file that doesn't belong to Walrus, if the directory has one and no node has used it
- * yet. A directory that a node has used may contain any files. The lock file alone can't show such
- * use, because some backup tools skip empty files.
+ * Returns the name of a file in the data directory that doesn't belong to Walrus. Returns
+ * `undefined` if there is none, or if a node has used the directory before. Such use shows in the
+ * lock file or, since some backup tools skip empty files, in the log store's index.
  */
 async function findUnexpectedFile(
   dataDir: string,
@@ -122,9 +122,9 @@ async function findUnmounted(
 }
 
 /**
- * Whether the Btrfs subvolume that this `fstab` entry names is mounted. It needs its own check,
- * because in `mountinfo` a nested subvolume, such as `@/var` below the root `@`, looks like a bind
- * mount of a directory onto itself.
+ * Whether the Btrfs subvolume that this `fstab` entry names is mounted. The general check,
+ * `mountedDisks`, ignores directories that are bind-mounted onto themselves. In `mountinfo`, a
+ * nested subvolume, such as `@/var` below the root `@`, looks just like one.
  */
 function isMountedSubvolume(
   [, point = "", , options = ""]: readonly string[],

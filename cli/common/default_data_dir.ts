@@ -8,9 +8,9 @@
 export const DATA_DIR_DEFAULT = "./data";
 
 /**
- * The environment variable in which the container image names its volume, the default data
- * directory there. The image doesn't set `WALRUS_DATA_DIR`, because a node could not tell that
- * default from a directory that the user has chosen.
+ * The environment variable that the container image sets to the path of its volume. That path is
+ * then the default data directory. The image doesn't set `WALRUS_DATA_DIR`, because a node could
+ * not tell that default from a directory that the user has chosen.
  */
 export const IMAGE_VOLUME_VARIABLE = "WALRUS_IMAGE_VOLUME";
 

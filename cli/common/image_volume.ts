@@ -1,5 +1,6 @@
 /**
- * Protects the users of images up to 0.4.0, which chose the data directory differently:
+ * Keeps a container from starting with an empty data directory after an upgrade. Images up to 0.4.0
+ * chose a different directory in two cases:
  *
  * | Start | Up to 0.4.0 | Now |
  * | ----- | ----------- | --- |
@@ -17,8 +18,8 @@ import { FailureError } from "./exit.ts";
 
 /**
  * Validates the data directory of a command that runs in the container image without `--data-dir`.
- * Does nothing outside the image. ⛔ Images up to 0.4.0 chose another directory. A node must not
- * start empty while that directory has its data.
+ * Does nothing outside the image. ⛔ Images up to 0.4.0 had other defaults. If the node's data is
+ * still in the old location, this throws, so that the node doesn't start empty.
  *
  * @param variable The value of `WALRUS_DATA_DIR`, if the command uses it.
  * @throws {FailureError} if the user must name the directory.

@@ -47,8 +47,9 @@ export async function runCheckBucket(
 }
 
 /**
- * Returns the staging directory that a directory store will create, or `null`. The check must
- * remove it afterwards, because a node couldn't write to it if root ran the check.
+ * Returns the path of the directory for unfinished uploads that `check-bucket` will create in a
+ * `file://` bucket. Returns `null` if it exists already, or for other buckets. The command must
+ * remove it afterwards: if root has created it, a node can't write to it.
  */
 function newStagingDirectory(url: string): string | null {
   const path = `${url.slice("file://".length)}/${UNFINISHED}`;

@@ -80,8 +80,9 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
   const choose = (names: readonly string[]) =>
     (flags.tails ? tailsOf : logsOf)(topic, names, flags.segments);
   const report = await scanDataDirectory(flags.dataDir, async (scan) => {
-    // The first pass prints records until it finds a transactional batch. From there on it only
-    // collects transaction markers, and a second pass prints the remaining records.
+    // Whether a transactional batch was committed is known only from a later commit or abort
+    // marker. So the first pass prints records only up to the first transactional batch, and then
+    // collects the markers. A second pass prints the remaining records.
     let printed = 0;
     const take: EntryVisitor["take"] = (log, offset, entry) => {
       hasTransactions ||= producerOf(log, entry) !== null;
@@ -104,8 +105,8 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
 }
 
 /**
- * Prints each topic of a node's disk, and the number of partitions up to the last one with data.
- * Returns the exit code.
+ * Prints the name and partition count of each topic on a node's disk. The count is inferred from
+ * the highest partition that has a log on this disk. Returns the exit code.
  *
  * @throws {FailureError | DiskError | ForeignDirectoryError}
  */

@@ -36,12 +36,11 @@ interface Marker {
 }
 
 /**
- * Tracks transaction outcomes. Both passes visit the same records, and identify them by their
- * index.
+ * Determines for `walrus dump` whether each transactional batch was committed or aborted. The dump
+ * reads the same records twice: first to collect the commit and abort markers, then to print.
  *
- * The producer's next marker determines the outcome of a batch, unless records are missing between
- * the two. The missing records may include an abort marker, and the next marker then belongs to a
- * later transaction.
+ * The producer's next marker decides a batch. If records are missing between the two, the batch is
+ * undecided, because its own marker may be among the missing ones.
  */
 export class Outcomes {
   /** Transaction markers by {@link producerOf} key. The second pass removes them from the end. */
@@ -57,9 +56,9 @@ export class Outcomes {
   #lastHiddenOffset = -1;
 
   /**
-   * Called for each control record in the first pass. After data loss, the control record of a
-   * commit may list earlier batches of the producer that stay aborted. This notes where they end,
-   * for the marker that follows.
+   * Called in the dump's first pass for each control record (a log record with internal state).
+   * After data loss, the one before a commit marker may list offsets that stay aborted despite the
+   * commit. This saves the last of those offsets, or -1, for that marker.
    */
   visitControl(payload: Uint8Array): void {
     this.#lastHiddenOffset = decodeStep(payload)?.aborts?.ranges.at(-1)?.last ?? -1;

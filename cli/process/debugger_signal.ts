@@ -24,9 +24,9 @@ const DEBUGGER_ADDRESS = "ws://127.0.0.1:9229/";
 export async function ignoreDebuggerSignal(): Promise<void> {
   const system = SYSTEMS[Deno.build.os];
   if (system === undefined) return;
-  // ⛔ Deno installs its handler for a signal only once, when the first listener is added. Add a
-  // listener now, before the signal is set to be ignored (SIG_IGN). Otherwise the debugger's
-  // listener would be the first, and the handler that Deno installs for it would replace SIG_IGN.
+  // ⛔ Add a SIGUSR1 listener before setting the signal to SIG_IGN below. Deno installs its OS
+  // signal handler only once, with the first listener. If the debugger later added the first
+  // listener, that handler would replace SIG_IGN.
   let timer: ReturnType<typeof setInterval> | undefined;
   const listener = () => {
     // The runtime may open the debugger before or after it calls this listener.

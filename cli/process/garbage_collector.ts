@@ -18,8 +18,9 @@ const MIB = 1024 * 1024;
  */
 const MARKING_GROWTH = { factor: 4, bytes: 256 * MIB } as const;
 /**
- * The size of the ballast while V8 may already be marking, as a fraction of the heap plus the
- * buffers. A larger one could make V8 finish the collection in one long pause.
+ * Size of the unused buffer (*ballast*) that is allocated to trigger a collection, as a fraction of
+ * the memory in heap and buffers. It applies when V8 may already be collecting incrementally. A
+ * larger buffer could then make V8 finish in one long pause.
  */
 const SAFE_BALLAST_RATIO = 0.4;
 /**
@@ -47,9 +48,9 @@ const COLLECTION_MS_MAX = 2000;
 export class GarbageCollector {
   #collectAll: (() => void) | undefined;
   /**
-   * V8 doesn't report the end of a collection, so one of these objects is dropped, and its
-   * finalizer signals the end. Each first stays in this array for a few collections, until V8 has
-   * moved it to the old generation. Otherwise a young collection would finalize it too.
+   * Objects that detect the end of a whole-heap collection, which V8 doesn't report. One at a time
+   * is dropped, and its finalizer signals the end. The others wait here until V8 has moved them to
+   * the old generation, where a young-generation collection can't finalize them.
    */
   readonly #sentinels = [{}, {}, {}];
   readonly #finalizers = new FinalizationRegistry<null>(() => {
@@ -80,8 +81,9 @@ export class GarbageCollector {
   }
 
   /**
-   * Collects the young generation if it uses more than `bytesMax`. V8 grows this generation to 64
-   * MiB, but pages that are never used don't become resident.
+   * Collects the young generation if it uses more than `bytesMax`. V8 reserves up to 64 MiB for
+   * this generation. Collecting early leaves most of those pages unused, so they take no physical
+   * memory.
    */
   limitYoung(bytesMax: number): void {
     const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space");

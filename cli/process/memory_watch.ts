@@ -21,10 +21,10 @@ import { type GarbageCollector, trimMalloc, unmapLargeBuffers } from "./garbage_
 
 const MIB = 1024 * 1024;
 /**
- * The collection types, from cheapest to most expensive. A collection is due when the resident size
- * exceeds `threshold`, and is `growth` above its lowest value since the last collection of that
- * type. Both are fractions of the budget. Without `growth`, live data above the threshold would
- * cause one useless collection after another.
+ * The collection types, from cheapest to most expensive. `threshold` and `growth` are fractions of
+ * the memory budget. A garbage collection is due when the resident size exceeds `threshold`, and
+ * has risen by `growth` from its lowest value since the last collection of that type. Without
+ * `growth`, live data above the threshold would cause one useless collection after another.
  */
 const COLLECTIONS = {
   /** Collects only the young generation, where most large messages die. */
@@ -48,10 +48,9 @@ const THROTTLE_THRESHOLD = 0.78;
  */
 const NO_HEADROOM_THRESHOLD = 0.89;
 /**
- * The resident size includes mapped files, mostly the runtime's code, which the kernel can evict.
- * While the rest is below `threshold`, a fraction of the budget, a large step still fits, because
- * the kernel can make room for it. The delay between large steps is then at most `pauseMs`, instead
- * of the longest one in `LARGE_STEP_PAUSES`.
+ * Shortens the delay between tasks that allocate megabytes to at most `pauseMs`. It applies while
+ * the resident size without mapped files is below `threshold`, a fraction of the memory budget. The
+ * kernel can then make room for such a task by evicting those files, mostly the runtime's code.
  */
 const EVICTION = { threshold: 0.82, pauseMs: 5000 } as const;
 /**
@@ -60,9 +59,9 @@ const EVICTION = { threshold: 0.82, pauseMs: 5000 } as const;
  */
 const NO_HEADROOM_GROWTH = 0.025;
 /**
- * Time without headroom for a large step after which a full collection runs, which also shrinks the
- * V8 heap. It must be shorter than the longest delay in `LARGE_STEP_PAUSES`. Otherwise the delayed
- * step would start before that collection has made room for it.
+ * A full collection runs once memory has been too short for this long for a task that allocates
+ * megabytes. Such tasks are delayed meanwhile. Their longest delay (`LARGE_STEP_PAUSES`) must
+ * exceed this time, so that the collection makes room before the next one starts.
  */
 const NO_HEADROOM_MS_MAX = 28_000;
 /** Delay after a large step, for each memory threshold. The delay ends early if memory is freed. */
@@ -115,8 +114,9 @@ export class MemoryPressure {
   #lastCollection: Collection | null = null;
   #wasStopped = false;
   /**
-   * When a full collection runs if there is still no headroom for a large step. `null` while there
-   * is headroom. `Infinity` once that collection has run, so that it isn't repeated in vain.
+   * The time at which to run a full collection, if memory is then still too short for a task that
+   * allocates megabytes. `null` while there is enough. `Infinity` once that collection has run, so
+   * that it isn't repeated in vain.
    */
   #fullDeadlineMs: number | null = null;
   /**
@@ -192,8 +192,9 @@ export class MemoryPressure {
       this.#isFollowUpDue = false;
       if (isThrottling) return "incremental";
     }
-    // Let throttled work run for one interval before the next collection. Otherwise garbage from
-    // other work could trigger one collection after another, and the throttled work would starve.
+    // If work was paused for a collection at the last measurement, start none now, so that the work
+    // can run. Otherwise garbage from other work could trigger one collection after another, and
+    // the paused work would starve.
     return (isYoungDue || isIncrementalDue) && !this.#wasStopped ? "young" : null;
   }
 

@@ -6,11 +6,12 @@
  * | ---- | --------------------- |
  * | 1. Restore into `.restore-new`, and copy the identity files to `.old-TIME`. | The old files are unchanged. |
  * | 2. Mark the identity as `unfit`. | No node starts. The same command continues with step 3. |
- * | 3. Move the old files to `.old-TIME`, and rename `.restore-new` to `.restore-ready`. | As before. |
- * | 4. Move the new files in, with the identity files last. | As before, with step 4. |
+ * | 3. Move the old files to `.old-TIME`, and rename `.restore-new` to `.restore-ready`. | The same as after step 2. |
+ * | 4. Move the new files in, with the identity files last. | No node starts. The same command continues with step 4. |
  *
- * ⛔ Step 2 marks the directory as `unfit`, not as `restoring`. A restore from a bucket overwrites a
- * directory that is marked `restoring`, and would destroy the node's old files.
+ * The *identity* files hold the node's id and state. ⛔ Step 2 must not use their `restoring` mark
+ * instead of `unfit`. A restore from a bucket overwrites a directory with that mark, and would
+ * destroy the node's old files.
  *
  * @module
  */

@@ -125,8 +125,9 @@ async function sendAll(
     if (batch.count > 0) await post(position.partition, position.offset, batch.bytes);
     batch.clear();
   };
-  // Send requests periodically, so that the node doesn't abandon the import during a slow scan for
-  // transaction markers. Their errors are ignored, because the next real request reports them.
+  // Send an empty request periodically as a keep-alive. Scanning the backup for transaction markers
+  // can take long, and the node would abandon an idle import. Ignore errors here, because the next
+  // real request reports them.
   const timer = setInterval(
     () => post(0, plan.partitions[0]!.endOffset).catch(() => {}),
     KEEP_ALIVE_MS,

@@ -28,8 +28,9 @@ export function consumersText({ coordinator, partitions, state }: RestorePlan): 
 }
 
 /**
- * Passes each partition's consumer state (committed offsets, queues and the shared cursor) to
- * `send`. Returns lines about what could not be restored exactly.
+ * Passes each partition's consumer state from the backup to `send`: committed offsets, queues, and
+ * the read position that `GET` requests share. Returns notes for the user about what could not be
+ * restored exactly.
  *
  * @param options.isSameTopic Whether the topic is restored into its original cluster, under its
  * original name.

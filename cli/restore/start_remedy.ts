@@ -1,6 +1,6 @@
 /**
- * The commands that rebuild a single node whose data directory is too damaged to start. The lower
- * layers advise replacing the node, which needs other nodes.
+ * Tells the operator how to rebuild a single-node cluster whose data directory is too damaged to
+ * start. The usual advice, to replace the node, works only if other nodes have its data.
  *
  * @module
  */

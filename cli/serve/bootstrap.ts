@@ -116,9 +116,10 @@ function mustListBackups(store: ReadOnlyStore): ReturnType<typeof listBackups> {
 }
 
 /**
- * Throws if the bucket has a newer backup, of another cluster, than the one that `--bootstrap`
- * selects. ⛔ The flag may be left over from an earlier restore, which created that other cluster.
- * Obeying it would drop everything written since then.
+ * Throws if the bucket's newest backup belongs to another cluster than the one that `--bootstrap`
+ * selects, unless `ignoreNewer` names it. ⛔ Each restore creates a new cluster id, so a flag left
+ * over from an earlier restore selects the old cluster. Restoring that again would drop everything
+ * written since.
  */
 function requireNewest(
   { backup: { clusterId } }: RestorePlan,

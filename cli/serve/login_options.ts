@@ -231,8 +231,9 @@ function issuerOf(
       ...all(scopeList).length > 0 ? all(scopeList) : scopeList.default.split(","),
     ]),
   ].join(" ");
-  // If the issuer's keys are configured and no client id is, nothing is fetched from the issuer's
-  // URL. The URL is then only a name in tokens, and may begin with `http:`, as that of AD FS does.
+  // Allow an `http:` issuer URL, as AD FS has, if it only serves as a name in tokens. That is so if
+  // the signing keys are configured and no client id is, because nothing is then fetched from the
+  // URL.
   const isOnlyName = one(keys) !== undefined && (clientId ?? cliClientId) === undefined &&
     isSecureUrl(url.replace(/^http:/, "https:"));
   return {

@@ -269,8 +269,9 @@ async function serveFrom(
       ...(plan.proxies && { isProxy: (host: string) => plan.proxies!.has(host) }),
       ...createOwnerToken(dataDir, logger),
     };
-    // Open the owner socket only after the new owner token is written. Otherwise a waiting CLI
-    // would connect with the previous token, and its login would fail.
+    // Open the data directory's Unix socket only after this start's superuser token is written to
+    // the directory. Otherwise a waiting CLI would connect with the previous token, and its login
+    // would fail.
     ownerListener = await openOwnerSocket(dataDir, logger);
     if (ownerListener !== null) world.ownerListener = ownerListener;
     const node = await startNode(config, world, { signal: signals.stop }).catch((error) => {

@@ -283,9 +283,9 @@ export interface OtherListener {
 }
 
 /**
- * Parses `HOST:PORT`, an advertised address whose port is also the listen port. With port
- * translation, `PORT=HOST:PORT` specifies a different listen port. The flag can be repeated, and
- * the environment variable accepts a comma-separated list.
+ * Parses additional client listeners, each as `[LISTEN_PORT=]HOST:PORT`. `HOST:PORT` is the
+ * advertised address. The node listens on `LISTEN_PORT`, which defaults to `PORT`. The flag can be
+ * repeated, and the environment variable accepts a comma-separated list.
  */
 function otherListeners(text: string, previous: OtherListener[] = []): OtherListener[] {
   return text.split(",").reduce((listeners, item) => {
@@ -484,9 +484,9 @@ function isWildcardHost(host: string): boolean {
 }
 
 /**
- * Returns the nodes to join. Nodes deployed from one template share the same `--join` list, and
- * each ignores its own address. The first node in the list bootstraps the cluster, unless another
- * listed node is already a member.
+ * Returns the addresses in `--join` without this node's own, so that all nodes can share one list.
+ * `join` is the first address, and `otherMembers` the rest. If this node is first in the list,
+ * `join` is `null`: it bootstraps the cluster, unless one of the others already belongs to one.
  */
 function otherNodes(
   { join = [], raftHost, raftPort }: ServeFlags,

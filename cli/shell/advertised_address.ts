@@ -1,6 +1,7 @@
 /**
- * Tells whether Kafka clients can use the address by which `check` has reached the cluster. A node
- * can't know that, because it doesn't see published or forwarded ports.
+ * Checks whether Kafka clients could bootstrap from the address that `walrus cli check` has
+ * connected to, and then reach the addresses that the nodes advertise. A node can't check that,
+ * because it doesn't see published or forwarded ports.
  *
  * @module
  */
@@ -21,8 +22,9 @@ interface AddressView {
 }
 
 /**
- * Returns a note if Kafka clients that bootstrap from `reached` would be sent to a wrong address.
- * It is no error, because the address may be meant only for HTTP.
+ * Returns a note if the nodes advertise addresses that seem unreachable from here, although the CLI
+ * has connected through `reached`. Kafka clients would then fail after bootstrapping. It is only a
+ * note, because `reached` may be meant only for HTTP.
  */
 export async function advertisedAddressNote(
   reached: string | null,

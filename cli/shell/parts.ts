@@ -100,8 +100,9 @@ export class ShellCommand extends SuggestingCommand {
   }
 
   /**
-   * Adds `list` and `ls` to a noun that has both subcommands and an action of its own. The older
-   * forms `groups NAME` and `groups list NAME` still work, but the help omits them.
+   * If this command, such as `groups`, has both subcommands and an action of its own, adds a
+   * subcommand `list` (alias `ls`) that runs that action. The older forms `groups NAME` and
+   * `groups list NAME` still work, but the help omits them.
    */
   maybeAddListCommand(): void {
     if (this.#action === null || this.commands.length === 0) return;

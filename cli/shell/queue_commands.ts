@@ -331,8 +331,8 @@ function deleteCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
       const question = async () => {
-        // Ask the question even if the queue's details can't be read. The deletion may still
-        // succeed, because it also removes the leftover settings of a queue that no longer exists.
+        // Ask for confirmation even if the queue's details can't be read. The queue may be gone
+        // already, and the deletion then still removes its leftover settings.
         const count = await client.http<QueueDetails>(`GET ${queuePath(topic, queue)}`).then(
           (details) => messageCountText(unacknowledgedCountOf(details), "unacknowledged message"),
           () => "an unknown number of unacknowledged messages",

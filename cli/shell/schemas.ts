@@ -27,8 +27,8 @@ export async function isDecoding(client: WalrusClient, flags: FormatFlags): Prom
 
 /**
  * Adds `decoded` to the messages that have a schema. With `mayReadAhead`, it decodes them in
- * batches. ⛔ Don't set that for a consumer group: taking the next message commits the previous
- * one, which would not have been printed yet.
+ * batches. ⛔ Don't set `mayReadAhead` for a consumer group: taking the next message commits the
+ * previous one, which would not have been printed yet.
  */
 export async function* decodeAll(
   messages: AsyncIterable<PrintedMessage>,

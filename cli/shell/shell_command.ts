@@ -126,8 +126,9 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
 }
 
 /**
- * Connects to a node, which must also be ready if `--wait` is set. Retries until `connectUntilMs`
- * or `--wait` expires.
+ * Connects to a node, and retries until both `connectUntilMs` and `--wait` have passed. With
+ * `--wait`, it also waits for the node to be ready, but returns the client anyway when that time is
+ * up.
  *
  * @throws {ClientError} if no node accepts a connection in time.
  */

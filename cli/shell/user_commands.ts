@@ -163,9 +163,9 @@ function addCommand(deps: ShellDeps): Command {
           `User ${name} already exists. To change the password, run: ${deps.prefix}users password ${name}`,
         );
       }
-      // ⛔ Ask the node whether the cluster is open, before giving advice about it. A cluster with a
-      // cluster password isn't open, and following the advice to grant rights to `anonymous` would
-      // open it.
+      // ⛔ Ask the node whether the cluster is open, that is, needs no login. A cluster without
+      // users may still require a cluster password. The warning below advises granting rights to
+      // `anonymous`, which would open such a cluster to everyone.
       const { hasClientCa, isClusterOpen } = await client.http<Session>("GET /v1/session");
       if (hasClientCa && users.some((user) => user.name === name) && !flags.yes) {
         throw new FailureError(

@@ -38,8 +38,9 @@ export interface BucketSettings {
 export type BucketMethod = Exclude<keyof ObjectStore, "url"> | "buildObject";
 
 /**
- * A message to the worker, sent after the settings. `next` is the stream item that the worker
- * requested with `wantsNext`, or `null` if the stream failed.
+ * A message to the bucket's worker thread, after the initial one with the settings. It either
+ * starts a call, or supplies the `next` item of a call's streamed argument, such as an upload's
+ * body. `next` is `null` if that stream failed.
  */
 export type ToBucket =
   | { id: number; method: BucketMethod; args: unknown[] }

@@ -30,8 +30,8 @@ import { GarbageCollector } from "../process/garbage_collector.ts";
 import { lowerPriority } from "./worker_priority.ts";
 
 /**
- * Size limit for this thread's young generation. `node:worker_threads` has an option for this
- * limit, but is not used because it transfers bytes slowly.
+ * This thread collects V8's young generation when it exceeds this size. `node:worker_threads` could
+ * set such a limit, but we avoid that module, because it transfers bytes between threads slowly.
  */
 const YOUNG_BYTES_MAX = 6 * 1024 * 1024;
 

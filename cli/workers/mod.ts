@@ -1,6 +1,7 @@
 /**
- * The worker threads of a node, and its process for schemas. Each has an entry point, such as
- * `bucket_worker.ts`, and a file that starts and calls it, such as `bucket_thread.ts`.
+ * The worker threads of a node, and the child process that decodes and encodes messages by their
+ * schemas. Each has an entry point, such as `bucket_worker.ts`, and a file that starts and calls
+ * it, such as `bucket_thread.ts`.
  *
  * @module
  */

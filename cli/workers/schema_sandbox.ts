@@ -1,6 +1,6 @@
 /**
- * Runs conversions with schemas in a child process without permissions. A worker thread would not
- * do: if V8 runs out of memory in it, the entire process ends.
+ * Decodes and encodes messages by their schemas, in a child process without permissions. A worker
+ * thread would not do: if V8 runs out of memory in it, the entire process ends.
  *
  * @module
  */
