@@ -131,9 +131,10 @@ export class RunningNode implements Node {
   readonly #startAbort = new AbortController();
   #isServing = false;
   /**
-   * Whether local metadata includes everything that was committed before this start. It stays true
-   * after this node is removed from the cluster. Otherwise the requests in progress would fail
-   * their authorization, and clients treat that error as fatal instead of retrying elsewhere.
+   * Whether local metadata includes everything that was committed before this start. Authorization
+   * relies on it to know that the list of users is complete. It stays true after this node is
+   * removed from the cluster. Otherwise requests in progress would be denied, which clients treat
+   * as fatal instead of retrying elsewhere.
    */
   #isUpToDate = false;
 
@@ -227,9 +228,10 @@ export class RunningNode implements Node {
   }
 
   /**
-   * Whether the cluster has users, or `null` if unknown. ⛔ A node with peers may have missed the
-   * creation of the first user, so it rejects unauthenticated clients while this is `null`. That
-   * matters only once the node serves clients.
+   * Whether the cluster has users, according to the node's identity file. ⛔ If the file says no, a
+   * node with peers may have missed the creation of the first user. While it serves clients, the
+   * result is then `null` (unknown), and it rejects unauthenticated clients until its metadata is
+   * up to date.
    */
   get #mayHaveUsers(): boolean | null {
     const { hadUsers, peers } = this.#identity;
@@ -368,10 +370,10 @@ export class RunningNode implements Node {
   }
 
   /**
-   * Used instead of {@link start} before a restore at startup. Returns whether another node has a
-   * cluster. If none has, it runs `beforeBootstrap`, which may restore a backup. The node listens
-   * meanwhile, so that liveness probes succeed during a long restore. It never saves its identity,
-   * because the restore writes the directory.
+   * Returns true if one of the configured peers belongs to a cluster. Otherwise runs
+   * `beforeBootstrap`, which may restore a backup, and returns false. Call it instead of
+   * {@link start}. The node listens meanwhile, so that liveness probes succeed during a long
+   * restore. It writes no identity file, because the restore writes the data directory.
    */
   async findClusterOrPrepare(signal: AbortSignal): Promise<boolean> {
     const { clock, random } = this.#world;
@@ -558,8 +560,9 @@ export class RunningNode implements Node {
     };
     const acceptance = admit(view, hello, side);
     const isEarly = clusterId === null && side === "incoming" && "reject" in acceptance;
-    // A call from a cluster's member keeps this empty node from bootstrapping. A rejection without
-    // a code means that the caller lacks this node's password, so such a call doesn't count.
+    // This node has no cluster yet. Record the caller: if it belongs to a cluster, this node must
+    // not bootstrap a second one. Ignore callers that lack this node's password, whose rejection
+    // has no `code`.
     if (isEarly && acceptance.code !== undefined) this.#bootstrapGuard.recordCaller(hello);
     if (isEarly && acceptance.code === RejectionCode.noCluster) {
       return { ...acceptance, reject: acceptance.reject + this.#election.onCaller(hello) };
@@ -579,10 +582,10 @@ export class RunningNode implements Node {
   };
 
   /**
-   * ⛔ Stops this node if it is the only voter and an unknown cluster member connects. That means
-   * that this node's data directory was rolled back to a time when it was the only node. As the
-   * only voter it elects itself and contacts no peer, so no peer can reject it. It would continue
-   * as a second cluster (split brain).
+   * ⛔ Stops this node if it is the only Raft voter, and a node of the same cluster connects that
+   * its metadata doesn't list. This node's data directory must then be an old copy, from before
+   * the other node joined. It would elect itself without contacting a peer, and continue as a
+   * second cluster (split brain).
    */
   async #stopIfUnknownMember({ nodeId, incarnation, raftAddress }: Hello): Promise<void> {
     const isUnknownNode = () => {
@@ -594,8 +597,8 @@ export class RunningNode implements Node {
     // A node that has just started may not have applied its log yet.
     await raft.readIndex({ timeoutMs: REQUEST_TIMEOUT_MS });
     if (!isUnknownNode()) return;
-    // The operator may have restored this directory on purpose, and left the other node running by
-    // mistake. The advice in the error covers that case too.
+    // The operator may have reverted this data directory on purpose, and left the other node
+    // running by mistake. So the error also tells how to continue as a single node.
     const why = rolledBackText(this.nodeId, `node ${nodeId} join since`);
     const peerAddress = formatAddress(raftAddress);
     this.#rejectDirectory(

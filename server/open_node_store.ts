@@ -14,9 +14,10 @@ import { isFenceLogName, markerLogNames } from "./replication/mod.ts";
 const MIB = 1024 * 1024;
 
 /**
- * Returns the disk space reserved for metadata, segment fences and `urgentLogs`. It lets a node
- * with a full disk start, vote and trim topics. Stores with custom limits, as in simulations, have
- * no reserve by default.
+ * Returns the log store's option that reserves disk space, so that a node with a full disk can
+ * still start, vote and trim topics. The space is for the Raft log, the log of fenced segments, and
+ * `urgentLogs`. If the config overrides the storage limits, as in simulations, nothing is reserved
+ * by default.
  */
 function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
   if (bounds?.storage !== undefined && bounds.reserve === undefined) return {};
@@ -28,17 +29,19 @@ function reserveOf({ bounds }: NodeConfig, urgentLogs: ReadonlySet<string>) {
 
 /**
  * Whether the store must be able to prove, after a crash, that this log has lost no records at its
- * end. ⛔ If the node overlooked such a loss in these logs, it could vote twice, elect a leader that
- * lacks committed entries, or accept a fenced writer.
+ * end. This applies to the Raft log, the log of fenced segments, and the counter that detects a
+ * reverted data directory. ⛔ After an unnoticed loss there, the node could vote twice, elect a
+ * leader that lacks committed entries, or accept appends from a fenced leader.
  */
 function needsProvenEnd(name: string): boolean {
   return name === RAFT_LOG_NAME || isFenceLogName(name) || isCounterLogName(name);
 }
 
 /**
- * Derives the log store's buffer limits from the memory budget. The buffer pool holds the pending
- * writes, plus a partly filled chunk at each end. Journal records stay in these buffers until a
- * checkpoint, so the pool's size also limits the journal bytes between checkpoints.
+ * Derives the log store's buffer limits from the memory budget. The store's pool of buffers
+ * (*chunks*) must hold all pending writes, with two chunks to spare for partly filled ones. Records
+ * that are written to the journal stay in the pool until the next checkpoint. So the pool's size
+ * also limits how much is journaled between checkpoints.
  */
 function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
   const { checkpointEveryJournalBytes, checkpointEveryJournalBytesMin, chunkBytes } =
@@ -56,9 +59,9 @@ function memoryLimitsOf({ memoryBytes }: NodeConfig): Partial<StorageLimits> {
 }
 
 /**
- * Calls `openLogStore`, and propagates its errors. `urgent` names additional logs that may use the
- * reserved space. With `isMember`, the directory belongs to a cluster, so the log store must
- * already exist.
+ * Opens the node's log store, and throws the errors of `openLogStore`. `urgent` names additional
+ * logs that may use the space that is reserved for a full disk. `isMember` means that the node
+ * already belongs to a cluster, so a missing log store is an error.
  */
 export async function openNodeStore(
   config: NodeConfig,

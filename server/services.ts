@@ -118,12 +118,13 @@ export class Services {
   }
 
   /**
-   * Starts to serve replicas and to send the rollback counter. It first determines which local
-   * replicas may have lost acknowledged writes, for example in a power loss ("uncertain" replicas).
+   * Starts to serve this node's replicas. It first determines which of them may have lost
+   * acknowledged writes, for example in a power loss. It also starts to send peers the counter by
+   * which they detect a data directory that was reverted to an old copy.
    *
-   * ⛔ This must wait until the cluster has registered this node epoch as the latest of its data
-   * directory, and Raft has accepted the node as a follower with an intact log. Otherwise a
-   * rolled-back node would vouch for lost records.
+   * ⛔ Serving must wait until the cluster has registered this start of the node as the latest of
+   * its data directory, and Raft has accepted the node's log as intact. Otherwise a node with a
+   * reverted directory would report its replicas as complete, although they lack records.
    */
   async #startReplicas(): Promise<void> {
     const { events, logger, machine, rollbackDetector, peers, self, world: { clock } } = this.#deps;
@@ -196,9 +197,9 @@ function endpointsOf(components: Components): Endpoints[] {
   ];
 }
 
-// This function and the two below list the components in the order in which they are called. Each
-// list is a set, so a component that occurs twice runs only at its first position. Spreading all
-// features into it therefore adds just those that aren't named earlier.
+// Returns the components in the order in which they start. In a `Set`, a duplicate keeps its first
+// position, so `...features` adds only the features that aren't listed before it. The two functions
+// below work the same way.
 
 function startOrderOf(components: Components): Set<Pick<Feature, "start">> {
   const { base, features } = components;

@@ -314,9 +314,9 @@ export class BackgroundJob {
     const nowMs = this.#clock.nowMs();
     this.#history.failures++;
     this.#history.lastError = { atMs: nowMs, subject, error };
-    // Also track for how long every attempt has failed, whatever its subject. With thousands of
-    // subjects, hours may pass before one is retried, so tracking each alone would report the
-    // failure too late.
+    // Also track since when all attempts have failed, across the job's subjects (such as
+    // partitions). With thousands of subjects, hours may pass before one is retried, so tracking
+    // each alone would report the failure too late.
     if (this.#failures.size === 0 || this.#allFailSinceMs > nowMs) this.#allFailSinceMs = nowMs;
     const { count = 0, firstMs = nowMs } = this.#failures.get(subject) ?? {};
     if (count > 0 || this.#failures.size < SUBJECTS_MAX) {
@@ -339,9 +339,9 @@ export class BackgroundJob {
   }
 
   /**
-   * Whether the next attempt for a subject must wait. After the n-th consecutive failure the
-   * backoff is `stepMs` × (2^(n − 1) − 1), so the first retry is not delayed. The exponent is at
-   * most `doublingsMax`.
+   * Whether the job must wait before it retries `subject`, an item of its work such as a partition.
+   * After the n-th consecutive failure the backoff is `stepMs` × (2^(n − 1) − 1), so the first
+   * retry is not delayed. The exponent is at most `doublingsMax`.
    */
   isBackingOff(
     subject: string,
@@ -349,16 +349,16 @@ export class BackgroundJob {
   ): boolean {
     const failure = this.#failures.get(subject);
     if (failure === undefined) return false;
-    // No jitter: the caller asks again and again. If each call drew a new random delay, one would
-    // soon draw a short one, and end the backoff early.
+    // Use the backoff without jitter, because callers poll this method. With a new random delay in
+    // each call, some call would soon draw a short one, and end the backoff early.
     const backoff = new Backoff({ minMs: stepMs, maxMs: stepMs * 2 ** doublingsMax });
     return this.#clock.nowMs() < failure.lastMs + backoff.ceilingMs(failure.count) - stepMs;
   }
 
   /**
-   * Clears the failures of subjects that need no further attempt, such as partitions that were
-   * deleted or have a new leader. Otherwise they would be reported as failing forever. A failure of
-   * the entire job is not cleared.
+   * Clears the recorded failures of the work items (*subjects*) for which `isPending` is false,
+   * such as partitions that were deleted or have a new leader. Otherwise they would be reported as
+   * failing forever. A failure of the entire job is not cleared.
    */
   retain(isPending: (subject: string) => boolean): void {
     for (const subject of this.#failures.keys()) {

@@ -17,9 +17,9 @@ const SIZE_CLASSES = Array.from({ length: 14 }, (_, shift) => [128 << shift, 176
  */
 export const POOLED_BYTES_MAX: number = SIZE_CLASSES.at(-1)!;
 /**
- * How many bytes of idle buffers the pool may keep: always `min`, and never more than `max`. The
- * minimum serves the reads that need a buffer only briefly, because their results are copied at
- * once.
+ * Bounds of the limit on idle buffers, in bytes. Between them, the limit is the memory that no
+ * request has reserved. `min` applies even if there is none, for the reads that borrow a buffer
+ * only briefly.
  */
 const IDLE_BYTES = { min: 8 * POOLED_BYTES_MAX, max: 32 * POOLED_BYTES_MAX } as const;
 /**

@@ -78,9 +78,10 @@ export interface NodeConfig
    */
   join: Address | null;
   /**
-   * Further members, tried round-robin with `join`. ⛔ Without `join`, a node with an empty disk
-   * bootstraps a cluster only if all of these addresses report that they belong to no cluster.
-   * Without this check, a member that has lost its disk would create a second cluster.
+   * Addresses of further cluster members. A joining node tries these and `join` in turn. ⛔ If
+   * `join` is `null`, a node with an empty disk bootstraps a cluster only if all of these
+   * addresses report that they belong to no cluster. Without this check, a member that has lost
+   * its disk would create a second cluster.
    */
   otherMembers?: readonly Address[];
   /**
@@ -220,9 +221,9 @@ export interface RebalanceBounds {
 /** Timeouts and size limits of the backup. backup/backup.ts has the defaults. */
 export interface BucketBounds {
   /**
-   * Maximum duration of a backup cycle, in milliseconds. ⛔ A cycle that takes longer writes no
-   * restore point. The bucket's garbage collection relies on this bound, and may already have
-   * deleted objects that such a restore point would refer to.
+   * Maximum duration of one backup run (*cycle*), in milliseconds. ⛔ A run that takes longer
+   * doesn't write its *restore point*, the object that makes it restorable. The bucket's garbage
+   * collection may by then have deleted objects that the restore point would refer to.
    */
   readonly cycleMsMax: number;
   readonly sweepEveryMs: number;
@@ -232,9 +233,9 @@ export interface BucketBounds {
    */
   readonly silentMs: number;
   /**
-   * Size in bytes from which a partition's new data is uploaded as an object of its own. Smaller
-   * chunks share an object with other partitions. The daily rewrite of shared objects has a lower
-   * threshold (backup/uploads.ts).
+   * The backup uploads a partition's new data as a separate object if it has at least this many
+   * bytes. Less data shares an object with other partitions. The daily rewrite of the shared
+   * objects uses a lower threshold (backup/uploads.ts).
    */
   readonly pieceBytes: number;
   /** Approximate maximum size of a tail object that several partitions share, in bytes. */
@@ -275,9 +276,9 @@ export const REPLICATION_FACTOR_MAX = 7;
 /** Maximum number of partitions per topic. */
 export const PARTITIONS_MAX = 10_000;
 /**
- * Upper bound of `maxFrameBytes`. Nodes replicate a client's append as one unit
- * (replication/segment/whole_batch_read.ts). If it did not fit in an inter-node message, its
- * segment and all later ones could never be sealed.
+ * Upper bound of `maxFrameBytes`, the size limit of a client's request. Replication never splits an
+ * append (replication/segment/whole_batch_read.ts). An append that didn't fit in one message
+ * between nodes could not be copied, so its segment and all later ones could never be sealed.
  */
 export const MAX_FRAME_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum payload size of the response to one inter-node consume or fetch, in bytes. */
@@ -290,9 +291,10 @@ export const MAX_BODY_BYTES: number = 18 * 1024 * 1024;
 /** Maximum overhead of an inter-node message for the topic, positions and lengths, in bytes. */
 const MESSAGE_HEAD_BYTES_MAX = 1024;
 /**
- * Maximum size of an append, in bytes of encoded records. One inter-node message must hold the
- * append, up to {@link READ_BYTES_MAX} of preceding records, and the later appends that share its
- * last frame (replication/segment/whole_batch_read.ts).
+ * Maximum size of an append, in bytes of encoded records. It is what remains of one message between
+ * nodes, because replication never splits an append (replication/segment/whole_batch_read.ts). The
+ * message may also carry {@link READ_BYTES_MAX} of earlier records, and later appends from the same
+ * block on disk (*frame*).
  */
 export const APPEND_BYTES_MAX: number = MAX_BODY_BYTES - READ_BYTES_MAX -
   DEFAULT_LIMITS.frameBytesTarget - MESSAGE_HEAD_BYTES_MAX;
@@ -351,8 +353,8 @@ const INTERNAL_REPLICATION_FACTOR = {
  * stores it under its key in {@link NodeConfig}. Kafka's config APIs can change a setting at run
  * time unless it is read-only.
  *
- * ⛔ Nodes may differ in these settings. A setting that decides how long shared data exists is a
- * cluster setting.
+ * ⛔ Each node may have its own values. So don't add a setting here that decides when replicated
+ * data is deleted. Make it a cluster setting.
  */
 export const NODE_SETTINGS = defineSettings("node", {
   autoCreateTopics: {

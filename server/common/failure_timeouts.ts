@@ -28,8 +28,8 @@ export interface FailureTimeouts {
   /** Duration of the leader lease after the last contact with a Raft quorum. */
   readonly leaseMs: number;
   /**
-   * After a process pause of this length, a node is trusted less for a while: its next pause causes
-   * a failover after `failoverMs`, instead of `processPauseMs`.
+   * A node whose process is only paused normally gets `processPauseMs` before its partitions fail
+   * over. After one pause longer than this, it gets only the shorter `failoverMs` for a while.
    */
   readonly longPauseMs: number;
   /**
@@ -42,16 +42,15 @@ export interface FailureTimeouts {
   /** Maximum tolerated process pause. */
   readonly processPauseMs: number;
   /**
-   * How long accepted records may wait without any commit before the writer ends the segment. A
-   * follower that may have lost records, for example in a power loss, rejects all further appends
-   * to the segment. If the remaining replicas can't form a write quorum, only a new segment can
-   * accept appends.
+   * If appends are pending and none commits for this long, the leader ends the segment. This helps
+   * when a follower rejects all appends to that segment, because it may have lost records in a
+   * power loss. The follower accepts appends to a new segment, so a write quorum is possible again.
    */
   readonly quorumStallMs: number;
   /**
-   * How long a recovery waits for the other replicas, before it relies on *unproven* ones. Such a
-   * replica shows no loss after a power failure, but can't rule one out
-   * (docs/internals/failover.md).
+   * How long the recovery of a segment waits for more replicas to respond, before it relies on
+   * *unproven* ones. A replica is unproven if, after a power failure, it has found no loss of
+   * records but can't rule one out (docs/internals/failover.md).
    */
   readonly unprovenWaitMs: number;
   /**

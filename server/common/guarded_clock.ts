@@ -16,9 +16,9 @@ const BACKOFF = new Backoff({ minMs: 1000, maxMs: 60_000 });
 type ClusterAwareClock = Clock & { earliestWallMs?(): number };
 
 /**
- * Reports an exception in a timer task as a bug, and retries the task. A task that throws has not
- * scheduled its next timer, so leases and sessions would otherwise never expire. Each task must
- * check whether it is still due.
+ * A clock that catches an exception in a timer task, reports it as a bug, and retries the task.
+ * Without the retry, the task would never schedule its next timer, and leases and sessions would
+ * never expire. Because a retry runs later, each task must check whether it is still due.
  */
 export class GuardedClock implements Clock {
   readonly #clock: ClusterAwareClock;

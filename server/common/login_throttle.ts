@@ -54,8 +54,8 @@ const KNOWN_HOST_FAILURE_COST_MS = 10;
 /** How long a successful login counts as recent, in milliseconds. */
 const RECENT_LOGIN_MS = 24 * 3_600_000;
 /**
- * Burst size of the rate limit, in failed logins. Many clients may keep retrying an old password,
- * and clients with the new one must still be able to log in.
+ * Number of failed logins, per host and user, that may occur at once before the rate limit applies.
+ * It is high so that clients that still retry an old password don't block those with the new one.
  */
 const BURST_FAILURES_MAX = 100;
 /** Maximum time that an attempt waits before it is rejected, in milliseconds. */
@@ -121,12 +121,14 @@ export class LoginThrottle {
   }
 
   /**
-   * Resolves when this connection's password may be checked. Pass `user` to also apply the limit
-   * across connections.
+   * Waits until this connection's password may be checked. A host with recent failed logins is
+   * delayed. With `user`, the rate limit for that host and user applies too.
    *
-   * @returns The delay that was skipped, in milliseconds. ⛔ If the password is wrong, record the
-   * failure, and then await {@link delayFailure} with it.
-   * @throws {UnavailableError} if the limit is exceeded and this attempt was not selected.
+   * @returns The host's delay in milliseconds if it was skipped because the user has recently
+   * logged in from there, and otherwise 0. ⛔ If the password is wrong, record the failure, and
+   * then await {@link delayFailure} with this value.
+   * @throws {UnavailableError} if the rate limit is exceeded, and this attempt was not among those
+   * picked at random for checking.
    */
   async delay(connection: Pick<Connection, "remote">, user?: string): Promise<number> {
     const host = networkOf(connection);

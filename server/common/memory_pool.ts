@@ -9,8 +9,9 @@ import { type Clock, type Timer, untilAborted } from "../../world/mod.ts";
 import { UnavailableError } from "./errors.ts";
 
 /**
- * The most that one account may hold, as a fraction of the memory that the other accounts leave
- * free. An account's only reservation may be larger.
+ * The most that one account (a user's reservations for one kind of work) may hold, as a fraction of
+ * the memory that the other accounts leave free. An account with a single reservation may exceed
+ * it.
  */
 const ACCOUNT_FRACTION_MAX = 3 / 4;
 /** Minimum interval between two checks for stalled holders, in milliseconds. */
@@ -31,7 +32,7 @@ export interface Holder {
   /**
    * Returns how long the client has made no progress, in milliseconds.
    *
-   * @param heldMs How long it has held the reservation while others waited.
+   * @param heldMs How long the client has held its memory while others waited for memory.
    * @param blocksOther Whether another user waits for the memory. If so, a request that is still
    * arriving slowly counts as stalled too.
    */
@@ -50,8 +51,8 @@ export interface Claimant {
   /** The user, or `null` for unauthenticated clients and internal work. */
   readonly owner: string | null;
   /**
-   * The kind of work. Each class of an owner has its own queue, so that one kind never waits behind
-   * another. A lower class is more urgent. Default: 0.
+   * The kind of work, as a number. A lower number is more urgent. Each user has a separate queue
+   * for each kind, so that one kind never waits behind another. Default: 0.
    */
   readonly trafficClass?: number;
   readonly holder?: Holder | undefined;
@@ -106,18 +107,19 @@ interface Entry {
 }
 
 /**
- * Grants reservations from one share of the memory budget, by these rules:
+ * Grants reservations from one share of the memory budget. An *account* is one user's reservations
+ * for one kind of work (traffic class). The rules are (Y2 and Y3 in docs/internals/memory.md):
  *
  * - An account may hold three quarters of what the other accounts leave free. The account that
  *   holds the fewest bytes is served first, and each account's requests are served in order.
- * - Y2: an account that holds nothing is granted any size if a quarter of the pool is free.
- *   Otherwise the largest message would wait forever on a small node. The pool can therefore be
- *   exceeded by one reservation, and by one more for each of the {@link URGENT_CLASSES}.
- * - Y2: a reservation starts or grows only if its *claim*, the size that it may finally reach,
- *   fits, and its growth bypasses all queues. The one that grew last can therefore always complete,
- *   and then the one before it (Dijkstra's banker's algorithm).
- * - Y3: while there are waiters, stalled holders are evicted, starting with the top consumer.
- *   Otherwise a client that stops reading would block all others.
+ * - An account that holds nothing is granted any size if a quarter of the pool is free. Otherwise
+ *   the largest message would wait forever on a small node. The pool can therefore be exceeded by
+ *   one reservation, and by one more for each of the {@link URGENT_CLASSES}.
+ * - A reservation starts or grows only if there is room for the size that it may finally reach (its
+ *   *claim*). Growth bypasses all queues. The reservation that grew last can therefore always
+ *   complete, and then the one before it (Dijkstra's banker's algorithm).
+ * - While there are waiters, stalled clients are evicted, starting with the account that holds the
+ *   most. Otherwise a client that stops reading would block all others.
  * - A caller must not wait for a second reservation while it holds one of that pool. Two such
  *   callers deadlock.
  */
@@ -197,8 +199,8 @@ export class MemoryPool {
   }
 
   /**
-   * Reports that a claimant got less memory than it wanted, and continues without waiting. The pool
-   * then evicts stalled holders, as it would if the claimant were waiting.
+   * Call it when a requester got less memory than it wanted, and goes on without waiting for more.
+   * The pool then evicts stalled clients that hold memory, as it would for a waiting requester.
    */
   onShortage(claimant: Claimant): void {
     this.#shortages++;
@@ -236,9 +238,9 @@ export class MemoryPool {
   }
 
   /**
-   * Whether the pool has room for the entry's claim, which is the size that it may finally reach.
-   * The result must not depend on how much of the claim the entry already holds. Otherwise a
-   * reservation could be allowed to start, and then be unable to finish.
+   * Whether the pool has room for this reservation to reach its final size (`claimBytes`). The
+   * result must not depend on how much the reservation already holds. Otherwise it could be allowed
+   * to start, and then be unable to finish.
    */
   #fits({ account: { heldBytes, trafficClass }, bytes, claimBytes }: Entry): boolean {
     if (trafficClass < URGENT_CLASSES && this.#urgentBytes[trafficClass] === bytes) return true;
@@ -252,9 +254,9 @@ export class MemoryPool {
     const { account } = entry;
     if (account.growing.size > 0 || !this.#fits(entry)) return false;
     if (this.#waiting === 0) return true;
-    // If an account is starved, so that it can't even serve one request, leave the freed memory to
-    // it. Another account may go first only if it holds nothing and has a more urgent traffic
-    // class.
+    // Leave free memory to any *starved* account: one whose next request doesn't fit, and that has
+    // no running request that will free memory. This account may go first only if it holds nothing
+    // and its kind of work is more urgent.
     return !this.#accounts.values().some((other) =>
       (account.heldBytes > 0 || account.trafficClass >= other.trafficClass) &&
       this.#isStarved(other)
@@ -361,8 +363,9 @@ export class MemoryPool {
   }
 
   /**
-   * Returns a waiter that can be served now. A reservation that waits to grow comes first.
-   * Otherwise it is the first waiter of the account that holds the fewest bytes.
+   * Returns the next waiting reservation for which there is room, or `null`. One that waits to grow
+   * comes first. Among new ones, the account (a user and kind of work) that holds the fewest bytes
+   * wins, with its oldest request.
    */
   #nextWaiter(): Entry | null {
     let next: Entry | null = null;
@@ -397,9 +400,9 @@ export class MemoryPool {
   }
 
   /**
-   * Frees memory for the `needy` accounts by evicting stalled clients. It picks the account that
-   * holds the most bytes among those with stalled clients. No client is evicted in favor of an
-   * account that holds more than its own.
+   * Evicts stalled clients to free memory for the `needy` accounts. An account is a user's
+   * reservations for one kind of work. One call evicts from one account only: the largest that has
+   * stalled clients. It spares an account that holds less than every needy one.
    */
   #evictFor(needy: readonly Account[]): void {
     const nowMs = this.#clock.nowMs();

@@ -12,9 +12,9 @@ const ENCODER = new TextEncoder();
 export const MAX_PASSWORD_BYTES = 256;
 const KEY_SALT = ENCODER.encode("walrus password file");
 /**
- * Iteration count for key derivation. It is higher than for user passwords, because a cluster
- * without users has no cluster secret. A session token or a captured node handshake then allows an
- * offline brute-force attack.
+ * Iteration count for deriving a key from a cluster password. It is higher than for user passwords.
+ * In a cluster without users, no random secret is mixed in, so a captured session token or node
+ * handshake lets an attacker guess the password offline.
  */
 const KEY_ITERATIONS = 100_000;
 

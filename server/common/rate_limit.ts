@@ -29,9 +29,9 @@ export class RateLimit {
   }
 
   /**
-   * Returns a limit whose tokens are milliseconds instead of bytes. The caller charges each
-   * transfer with its size divided by a rate of the caller's choice. Changing that rate then
-   * doesn't change the wait for earlier transfers.
+   * Returns a limit whose tokens are milliseconds instead of bytes. For each transfer, the caller
+   * takes the time that it needs at the desired rate: 500 ms for 1 MB at 2 MB/s. The caller can
+   * then change the rate without changing the wait for earlier transfers.
    */
   static ofTime(nowMs: number, options: { burstMs: number }): RateLimit {
     return new RateLimit(1000, nowMs, options);

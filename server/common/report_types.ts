@@ -147,10 +147,13 @@ export interface GroupOffset extends TopicPartition {
 /** The target of an offset reset. An explicit offset applies to a single partition. */
 export interface ResetTarget {
   /**
-   * `earliest` is the log start offset, and `latest` the high watermark. `time` (Unix time in
-   * milliseconds) selects the first message at or after that time, or the high watermark if there
-   * is none. `shiftBy` moves the committed offset, or else the log start offset, and stops at
-   * either end of the log.
+   * The new committed offset. Besides an explicit `offset`, it can be:
+   *
+   * - `earliest`: the log start offset.
+   * - `latest`: the high watermark.
+   * - `time` (Unix milliseconds): the first message at or after it, or else the high watermark.
+   * - `shiftBy`: relative to the committed offset, or to the log start offset if there is none. It
+   *   stops at either end of the log.
    */
   to: { offset: number } | { time: number } | { shiftBy: number } | "earliest" | "latest";
   /** Only report the changes, without applying them. */

@@ -90,8 +90,9 @@ export interface Setting<Value = unknown> {
    */
   readonly clusterDefault?: string;
   /**
-   * Set for a cluster setting that causes data to be deleted, such as a retention time. If nodes
-   * are configured with different values, it picks the one of two that deletes less.
+   * Set for a cluster setting that causes data to be deleted, such as a retention time. Given two
+   * values, it returns the one that deletes less. The cluster uses that value if its nodes were
+   * started with different ones.
    */
   readonly safest?: (a: string, b: string) => string;
   /**

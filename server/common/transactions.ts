@@ -14,8 +14,8 @@ export function newProducerId(random: Random): bigint {
 
 /**
  * Generates the ids of transactional producers: a 15-bit tag derived from the cluster id, and 48
- * random bits. A restored cluster has a different tag, so it recognizes producers from before the
- * restore (M9).
+ * random bits. A cluster that is restored from a backup has a new id. By the tag, it recognizes and
+ * fences the producers from before the restore (rule M9 in docs/internals/restore.md).
  */
 export class TransactionalProducerIds {
   readonly tag: bigint;
@@ -33,10 +33,10 @@ export class TransactionalProducerIds {
 }
 
 /**
- * Identifies a transaction by the coordinator's segment number and a serial number within that
- * segment. ⛔ It increases monotonically and is never 0. In the old transaction protocol, a
- * producer's transactions share one epoch, so without this number a late message could affect the
- * next transaction.
+ * Identifies a transaction. The high 32 bits are the number of the current segment of the
+ * coordinator's log, and the low 32 bits count within that segment. ⛔ It only increases, and no
+ * coordinator assigns 0. In Kafka's old transaction protocol, a producer's transactions share one
+ * epoch, so without this number a late message could affect the next transaction.
  */
 export type TransactionNumber = bigint;
 
@@ -80,9 +80,9 @@ export interface TransactionJoin extends PartitionWithEpoch, TransactionalWrite 
 }
 
 /**
- * Calls the coordinator, which may be remote. Resolves with the producer's open transaction once
- * the partition's membership in it is committed. It is idempotent, and settles within the request
- * timeout.
+ * Asks the transaction coordinator, which may be remote, to include a partition in a producer's
+ * open transaction. Resolves with the transaction's number once the coordinator has committed the
+ * partition's membership to its log. It is idempotent, and settles within the request timeout.
  *
  * @throws {ProducerFencedError | UnknownProducerError | InvalidTransactionStateError |
  * ConcurrentTransactionsError} or a `RemoteError` with such a code. After any other error, the
@@ -130,9 +130,9 @@ export interface OpenTransaction extends PartitionWithEpoch, ProducerDescription
  */
 export interface TransactionPartitions {
   /**
-   * Writes a transaction marker. Resolves when it is committed or the partition is deleted. Calls
-   * to one node in the same event loop turn are batched. Rejects on a failure or after the request
-   * timeout, and the caller must retry.
+   * Writes a transaction's commit or abort marker to one partition. Resolves when the marker is
+   * committed to the log, or the partition is deleted. Calls to one node in the same event loop
+   * turn are batched. Rejects on a failure or after the request timeout, and the caller must retry.
    *
    * An admin request also aborts a transaction this way, using the number and epoch from
    * {@link producers}.
@@ -146,8 +146,8 @@ export interface TransactionPartitions {
 export const UNKNOWN_TRANSACTION: TransactionNumber = 0n;
 
 /**
- * A producer id that no client has. Salvage uses it in two ways when it rebuilds a damaged segment
- * (docs/internals/salvage.md):
+ * A producer id that no client has. Salvage, which rebuilds a damaged segment from its readable
+ * parts, uses it in two ways (docs/internals/salvage.md):
  *
  * - Lost messages are replaced by a *gap*: offsets without messages. If a gap ends the segment, its
  *   last offset is an abort marker with this id. A Kafka consumer advances only by the batches that

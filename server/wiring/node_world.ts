@@ -32,8 +32,8 @@ export interface NodeWorld extends World, BucketWorld {
   volume?: () => Promise<{ sizeBytes: number; freeBytes: number } | null>;
   /**
    * Called before the node bootstraps a cluster, once all other nodes in `--join` have reported
-   * that they have none. It may restore a backup to the disk, or throw to prevent the start.
-   * `hasCluster` asks the nodes again.
+   * that they belong to no cluster. It may restore a backup to the disk, or throw to prevent the
+   * start. It can call `hasCluster` to ask those nodes again.
    */
   beforeBootstrap?: (hasCluster: () => Promise<boolean>) => Promise<void>;
   /** Recognizes other names of a node in `--join`. By default, only its advertised name counts. */
