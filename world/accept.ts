@@ -17,8 +17,9 @@ import { type Connection, formatAddress, type Listener } from "./network.ts";
  */
 const ACCEPT_BACKOFF_MS = 100;
 /**
- * Minimum interval between logged failures, in milliseconds. It applies even if some accepts
- * succeed in between, as old connections close. Ten lines per second could fill the disk.
+ * Minimum interval between log lines about failed accepts, in milliseconds. Without free file
+ * descriptors, accepts fail ten times per second, and logging each could fill the disk. A
+ * successful accept doesn't reset the interval.
  */
 const FAILURE_LOG_MS = 60_000;
 /**

@@ -121,12 +121,12 @@ export interface Disk {
   openIdle?(names: readonly string[], options: IdleOpenOptions): Promise<void>;
   /**
    * Sets the file's length to `sizeBytes` and reserves its blocks. New bytes read as zeroes. A
-   * smaller size truncates the file. `tail` is written at the new end. On success, the length, the
-   * directory entry and `tail` are durable.
+   * smaller size truncates the file. `tail` becomes the file's last bytes. On success, the length,
+   * the directory entry and `tail` are durable.
    *
-   * On failure, `file.sizeBytes` is the actual length. That is usually the old one, but a
-   * truncation is not undone, and rolling back an extension can also fail. The tail is then
-   * undefined. A retry with any size is safe.
+   * On failure, `file.sizeBytes` is the actual length, and the place of `tail` may hold anything.
+   * The length is usually the old one. It differs if the file was already truncated, or if an
+   * extension could not be undone. A retry with any size is safe.
    *
    * @throws {DiskError} `NoSpace`.
    */
@@ -169,8 +169,9 @@ export interface Disk {
    */
   write(writes: readonly DiskWrite[]): Promise<void>;
   /**
-   * Copies a few blocks to the page cache, which costs less than a commit. They survive a process
-   * crash, and are durable after the next sync. The file must get no other kind of write.
+   * Writes a few blocks to the page cache without syncing, which costs less than `commit`. They
+   * survive a process crash, and are durable after the next sync. Don't mix this with `write` or
+   * `commit` writes to the same file.
    *
    * @throws {DiskError} `op: "write"`.
    */

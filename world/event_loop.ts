@@ -23,9 +23,9 @@ export interface EventLoop {
   /** Runs `task` once, after the I/O events that are already pending. Cheaper than a timer. */
   soon(task: () => void): void;
   /**
-   * Returns whether the current event loop turn has had no I/O event, and no task except the
-   * calling one. Only a clock that polls the sockets itself (`ffi/reactor.ts`) knows that, so other
-   * clocks lack this method.
+   * Returns whether the event loop is otherwise idle: its current turn has had no I/O event, and no
+   * task except the caller. Only a clock that polls the sockets itself (`ffi/reactor.ts`) knows
+   * that, so other clocks lack this method.
    */
   isQuiet?(): boolean;
   /** The time at which the previous turn ended, before this turn's I/O handlers ran. */

@@ -4,8 +4,9 @@
  * pass through one of these functions, which `tests/lint_rules/fixed_widths.ts` enforces.
  * `ByteWriter` and the `put…` functions call them.
  *
- * A failed check is a bug. Like `assertLocal`, it fails the caller: a request fails, and a commit
- * cycle fails its log store. Validate client input earlier, and return an error.
+ * A failed check is a bug. It throws to the caller, and doesn't stop the node by itself. In a
+ * request, only that request fails. While the log store commits writes, the whole store fails.
+ * Validate client input earlier, and return an error.
  *
  * Each check is one comparison that V8 inlines. The message is built only after a failure.
  *

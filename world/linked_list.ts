@@ -1,9 +1,9 @@
 /**
  * A doubly linked list, for long-lived collections that change with every request.
  *
- * A `Set` replaces its hash table every few changes. V8 allocates that table in the old generation,
- * where it retains its members until a full collection. A list allocates nothing, and a removed
- * link points to no other.
+ * A `Set` would keep removed members alive. It replaces its hash table every few changes, and a
+ * discarded table in V8's old generation retains its members until a full collection. This list
+ * allocates nothing, and clears the pointers of a removed link.
  *
  * @module
  */

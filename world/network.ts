@@ -63,8 +63,9 @@ export interface DirectConnection {
    */
   receive(into: Uint8Array, onReceived: (count: number | null) => void): void;
   /**
-   * Fills a prefix of `into` with bytes that have already arrived, and returns its length, or 0
-   * while a read is pending. The next `Connection.read` reports the end of the stream or any error.
+   * Reads bytes that have already arrived into `into`, without waiting, and returns their number.
+   * Returns 0 if there are none, or while another read is pending. The next `Connection.read`
+   * reports the end of the stream or any error.
    */
   receiveNow?(into: Uint8Array): number;
   /**
@@ -171,8 +172,7 @@ const SYSTEM_ERRORS: Readonly<Record<string, readonly [NetworkError["code"], str
 
 /**
  * Creates the error for a failed `action`. `code` is the name of the system error, such as
- * `ECONNREFUSED`. `reason` is used only for system errors that have no {@link NetworkError} code of
- * their own.
+ * `ECONNREFUSED`. A known `code` has a fixed text. For any other, the message uses `reason`.
  */
 export function networkErrorOf(
   action: string,
@@ -185,8 +185,8 @@ export function networkErrorOf(
 
 /**
  * Whether `bytes` start with a TLS alert record of any version (RFC 8446, §5.1 and §6). A TLS
- * endpoint sends one to a plaintext peer. No Walrus frame starts like this, because its length is
- * followed by letters or the frame kind.
+ * endpoint sends one to a plaintext peer. It can't be confused with a message of Walrus's own
+ * protocols, in which a length is followed by letters or the message kind.
  */
 export function isTlsAlert(bytes: Uint8Array): boolean {
   return bytes[0] === TLS_ALERT && bytes[1] === TLS_MAJOR_VERSION &&
@@ -203,8 +203,9 @@ export function isTlsHello(bytes: Uint8Array): boolean {
 }
 
 /**
- * Whether `bytes` start with any HTTP method, including HTTP/2's `PRI`. This is unambiguous: read
- * as a frame length, a method exceeds the maximum frame size.
+ * Whether `bytes` start with any HTTP method, including HTTP/2's `PRI`. No valid length-prefixed
+ * request starts like that: read as a length, those four bytes would exceed the maximum request
+ * size.
  */
 export function isHttpRequest(bytes: Uint8Array): boolean {
   return HTTP_METHOD.test(String.fromCharCode(...bytes.subarray(0, HTTP_METHOD_BYTES)));

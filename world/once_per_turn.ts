@@ -7,8 +7,9 @@
 import type { Clock } from "./clock.ts";
 
 /**
- * Caches a value until the end of the turn. Use it for slowly changing values that are read for
- * each of thousands of partitions, such as the wall-clock time or the set of reachable nodes.
+ * Caches a value until the end of the current event loop turn. Use it for slowly changing values
+ * that are read for each of thousands of partitions, such as the wall-clock time or the set of
+ * reachable nodes.
  */
 export class OncePerTurn<T> {
   readonly #clock: Pick<Clock, "soon">;

@@ -101,9 +101,10 @@ const LANES = {
   send: {},
   /** Large values in JSON responses. They hold much memory, so they don't wait for requests. */
   encode: {},
-  // Decompression and record scans. One batch can take many milliseconds. Other work then gets
-  // equal time, because an append needs several turns. (A multi-line doc comment here makes
-  // `deno pack` emit an invalid declaration.)
+  // The queue for decompression and record scans, where one batch can take many milliseconds. If it
+  // exceeds its budget, it pauses for as long as the excess, so that appends, which need several
+  // event loop turns, aren't slowed. (A multi-line doc comment here makes `deno pack` emit an
+  // invalid declaration.)
   decompress: { budgetMs: 8, pauseFactor: 1, allocates: true },
   /** Copies of large messages. After each one, other work gets equal time. */
   copy: { budgetMs: 0, pauseFactor: 1, allocates: true },
@@ -250,9 +251,9 @@ export class Scheduler {
   }
 
   /**
-   * Asks for time in this event loop turn for a step that runs after an `await`, and reserves
-   * `estimateMs` for it. {@link isTimeUp} cannot bound such steps: a thousand of them could each
-   * see that time is left, before the first one runs.
+   * Reserves `estimateMs` of an event loop turn for a piece of work, which waits if the current
+   * turn is full. Use it for work that starts after an `await`. Checking {@link isTimeUp} isn't
+   * enough there: a thousand callers could each see that time is left, before the first one runs.
    *
    * @returns `undefined` if the step may start now, or a promise that resolves when it may start.
    */
@@ -407,9 +408,9 @@ export class Scheduler {
     const turnEndMs = this.#clock.lastTurnEndMs?.() ?? nowMs;
     const lastSliceMs = (turnEndMs >= startMs ? turnEndMs : nowMs) - startMs;
     this.#sliceStartMs = null;
-    // Without `isQuiet`, the runtime polls for I/O, and does so only every few milliseconds.
-    // Shorter slices of bulk work would not let requests in any sooner, so use the whole turn's
-    // budget.
+    // A clock without `isQuiet` leaves I/O polling to the runtime, which polls only every few
+    // milliseconds. Interrupting non-urgent work more often would not let requests in any sooner,
+    // so it may run for the whole turn.
     if (this.#clock.isQuiet === undefined) return TURN_MS;
     if (this.#yielding === null && lastSliceMs < SHORT_STEP_MS) return SLICE_MS.min;
     this.#yielding ??= { sinceMs: nowMs, untilMs: nowMs + Math.min(lastSliceMs, SLICE_MS.max) };

@@ -2,8 +2,9 @@
  * Lists and maps for request-scoped objects, designed to avoid promotion by V8's garbage collector.
  *
  * V8 treats a young object as live if any old object points to it, even a dead one. A container in
- * the old generation thus retains its items until a full collection. With thousands of partitions,
- * that promoted 100 MB per second.
+ * the old generation thus keeps its items alive until a full collection, and they are moved
+ * (*promoted*) to the old generation too. With thousands of partitions, ordinary containers caused
+ * 100 MB of promotions per second.
  *
  * @module
  */
@@ -33,10 +34,10 @@ export function withItem<Item>(list: readonly Item[], item: Item): readonly Item
 const DELETIONS_MIN = 16;
 
 /**
- * A map for entries that are added and removed at a high rate. V8 replaces the hash table of such a
- * `Map` every few changes. The old table retains its values and points to the new one, so one table
- * in the old generation keeps all later values alive. This class breaks that chain by periodically
- * switching to a new `Map`.
+ * A map for entries that are added and removed at a high rate. A plain `Map` would keep removed
+ * values alive. V8 replaces its hash table every few changes, and each discarded table retains its
+ * values and points to the next. Once one table is in the old generation, the whole chain survives
+ * until a full collection. This class breaks the chain by periodically copying to a new `Map`.
  */
 export class ShortLivedMap<Key, Value> {
   #map: Map<Key, Value> = new Map();

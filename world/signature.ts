@@ -25,8 +25,10 @@ export class Signature {
   readonly #hasSecrets: boolean;
 
   /**
-   * @param usage A correct call, which each error shows.
-   * @param parameters The rules, in the order of the parameters.
+   * Describes the parameters of one public function, so that its arguments can be validated.
+   *
+   * @param usage An example of a correct call, which each error shows.
+   * @param parameters The accepted values of each parameter, in order.
    * @param options With `hasSecrets`, errors show types instead of values.
    */
   constructor(usage: string, parameters: Record<string, Rule>, { hasSecrets = false } = {}) {

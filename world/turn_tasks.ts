@@ -16,8 +16,8 @@ export interface TurnTask {
 }
 
 /**
- * Runs tasks like `Clock.soon`, but with a single call for all tasks of a turn. Thousands of
- * partitions may have work in each turn.
+ * Runs tasks after the pending I/O events. All tasks of one event loop turn share a single
+ * `Clock.soon` call, because thousands of partitions may each add one.
  */
 export class TurnTasks {
   readonly #clock: Pick<Clock, "soon">;

@@ -1,9 +1,9 @@
 /**
  * Waits for an abort. Request code must use this instead of adding its own listener.
  *
- * An exception in an `AbortSignal` listener has no caller, so it crashes the process. This listener
- * only resolves a promise. The reacting code runs in the caller's promise chain, where an exception
- * fails only the caller.
+ * An exception in an `AbortSignal` listener has no caller, so it crashes the process. The listener
+ * of `untilAborted` only resolves a promise. The caller reacts after awaiting it, where an
+ * exception is an ordinary rejection.
  *
  * @module
  */

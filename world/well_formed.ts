@@ -23,9 +23,9 @@ export function textProblem(text: string, what: string): string | null {
 }
 
 /**
- * Returns an error message if `value` is not a `Uint8Array`, or `null` if it is. An untyped caller
- * may pass anything, and other views or objects would be stored incorrectly because their length
- * differs or is missing.
+ * Returns an error message if `value` is not a `Uint8Array`, or `null` if it is. JavaScript callers
+ * may pass anything. Another typed array or an `ArrayBuffer` would be stored incorrectly, because
+ * its `length` is not its size in bytes.
  */
 export function bytesProblem(value: unknown, what: string): string | null {
   if (value instanceof Uint8Array) return null;

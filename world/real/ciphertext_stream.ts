@@ -123,9 +123,9 @@ export class CiphertextStream extends Duplex {
   }
 
   /**
-   * Sends a chunk directly to the socket during a *burst*, and returns the number of bytes sent, or
-   * 0 outside one. A burst is the {@link BURST_WRITES_MAX} chunks after a large chunk. Without it,
-   * `Connection.write` would spread a large response over many turns of the event loop.
+   * Speeds up large responses, which `Connection.write` would spread over many event loop turns.
+   * After a large chunk, the next {@link BURST_WRITES_MAX} chunks (a *burst*) go directly to the
+   * socket. Returns the number of bytes sent, which is 0 outside a burst.
    */
   #sendInBurst(bytes: Uint8Array): number {
     if (this.#burstWritesLeft > 0) {
@@ -143,8 +143,9 @@ export class CiphertextStream extends Duplex {
 }
 
 /**
- * Frees a large chunk that has a buffer of its own. TLS allocates one for every chunk. Left to the
- * garbage collector, they cause full collections, and each new one misses the CPU cache.
+ * Frees a large chunk's memory at once, unless the chunk is only a part of its `ArrayBuffer`. TLS
+ * allocates a buffer for every chunk. Left to the garbage collector, these buffers cause full
+ * collections and CPU cache misses.
  */
 export function freeChunk(chunk: Uint8Array): void {
   if (chunk.length < LARGE_CHUNK_BYTES_MIN || chunk.length !== chunk.buffer.byteLength) return;
@@ -152,9 +153,10 @@ export function freeChunk(chunk: Uint8Array): void {
 }
 
 /**
- * Makes TLS write its own output buffers, so that {@link freeChunk} can free them. Deno writes
- * `new Uint8Array(handle.drainEncOut())`, which copies an array but only wraps an `ArrayBuffer`.
- * This is not a public API, so other versions of Deno keep the copy.
+ * Keeps Deno from copying each encrypted chunk, so that {@link freeChunk} frees the original. Deno
+ * calls `new Uint8Array(handle.drainEncOut())`, which copies a typed array but only wraps an
+ * `ArrayBuffer`. So this patches `drainEncOut` to return the latter. That is a private API, so it
+ * is patched only in the Deno version that we have checked.
  */
 export function avoidOutputCopy(socket: TLSSocket): void {
   if (Deno.version.deno !== DENO_CHECKED) return;

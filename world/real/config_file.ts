@@ -27,8 +27,9 @@ export async function readConfigFile(path: string): Promise<string> {
 }
 
 /**
- * Reads up to `lengthBytes`, the size that `stat` has reported. So it reads nothing from the files
- * in `/proc`, whose size is 0. It doesn't block if a FIFO has replaced the file since.
+ * Reads at most `lengthBytes` from the start of a file. The caller passes the size from `stat`, so
+ * nothing is read from the files in `/proc`, whose size is 0. It doesn't block if a FIFO has
+ * replaced the file since the `stat`.
  */
 async function readPrefix(path: string, lengthBytes: number): Promise<Uint8Array> {
   // Node.js 20 lacks `await using`.

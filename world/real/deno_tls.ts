@@ -82,9 +82,10 @@ async function openSocket(
 }
 
 /**
- * Caches the well-formed certificates of each list of CAs. Parsing one holds native memory until a
- * full garbage collection, and a node redials a lost peer constantly. The nodes of one process may
- * share this cache, because its values depend only on its keys.
+ * Maps a list of CA texts to the well-formed certificates in it, so that they are parsed only once.
+ * Each parse holds native memory until a full garbage collection, and a node redials a lost peer
+ * constantly. The nodes of one process may share this cache, because its values depend only on its
+ * keys.
  */
 const usableAuthorities: Readonly<WeakMap<readonly string[], string[]>> = new WeakMap();
 

@@ -4,12 +4,11 @@
  *
  * A file is written in `.unfinished/`, synced and then renamed, so an object appears atomically.
  *
- * ⛔ U2: no access escapes the directory. Every call resolves its path through `pinned_path.ts`,
- * which follows no symbolic links and opens only regular files. Existing files are never modified,
- * so a hard link cannot affect outside files. Hard-linked files are readable, because snapshots
- * made by `cp -al` or `rsync --link-dest` consist of them.
- *
- * Rule U2 is defined in docs/internals/bucket-layout.md.
+ * ⛔ No access escapes the directory (rule U2 in docs/internals/bucket-layout.md). Every call
+ * resolves its path through `pinned_path.ts`, which follows no symbolic links and opens only
+ * regular files. Existing files are never modified, so a hard link cannot affect outside files.
+ * Hard-linked files are readable, because snapshots made by `cp -al` or `rsync --link-dest`
+ * consist of them.
  *
  * @module
  */
@@ -162,9 +161,9 @@ export class DirectoryStore implements ObjectStore {
         yield memory.subarray(0, count);
       }
     }
-    // ⛔ Only the owner may read the copy of a hard-linked file. Someone with access to this
-    // directory could have linked one of the node's private files into it, in order to read the
-    // copy.
+    // ⛔ If the source has several hard links, make its copy readable only by the node's OS user.
+    // An attacker could have linked one of the node's private files into this directory, in order
+    // to read the copy.
     const mode = (nlink ?? 1) > 1 ? OWNER_MODE : FILE_MODE;
     await this.#write(to, chunks(), { isCreateOnly: false, mode });
   }

@@ -12,9 +12,9 @@ import type { Connection } from "../network.ts";
 import { RealClock } from "./clock.ts";
 
 /**
- * Maximum pause between two rounds of handshakes, in milliseconds. The pause is as long as the last
- * handshake took, to leave time for established connections. Without a cap, a process that was
- * suspended during a handshake would then pause for as long again.
+ * Maximum pause after a group of TLS handshakes, in milliseconds. The queue pauses for as long as
+ * the last handshake took, to leave time for established connections. The cap matters if that
+ * handshake seemed long only because the process was suspended.
  */
 const PAUSE_MS_MAX = 20;
 /**
@@ -23,10 +23,10 @@ const PAUSE_MS_MAX = 20;
  */
 const EXCLUSIVE_MS_MAX = 50;
 /**
- * Handshakes start in rounds. A round starts one handshake, plus one for each this many
- * milliseconds by which it is late. On a busy node, rounds are late because event loop turns are
- * long. With only one handshake per round, the many clients that reconnect after another node has
- * stopped would time out.
+ * TLS handshakes start in groups (*rounds*), on a timer. A round has one handshake, plus one for
+ * each `LATE_MS_PER_HANDSHAKE` by which the timer fired late, up to `ROUND_SIZE_MAX`. Timers are
+ * late on a busy node. With one handshake per round, it would be too slow for the many clients that
+ * reconnect after another node has stopped.
  */
 const LATE_MS_PER_HANDSHAKE = 2;
 /** Maximum number of handshakes in a round. */

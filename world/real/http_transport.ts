@@ -3,9 +3,10 @@
  * honor `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`.
  *
  * Requests use `fetch`. Its TLS library rejects a self-signed server certificate with `CA:TRUE`,
- * even a trusted one, and `openssl req -x509` creates such certificates by default. Those hosts use
- * `node:https` instead. ⛔ A server can select that path, so it accepts only a certificate that is
- * identical to a configured one.
+ * even a trusted one, and `openssl req -x509` creates such certificates by default. Such servers
+ * are reached with `node:https` instead. ⛔ Any server can force this fallback by presenting such a
+ * certificate. The fallback therefore accepts only a certificate that is identical to a configured
+ * one.
  *
  * @module
  */
@@ -186,9 +187,10 @@ async function responseOf(incoming: IncomingMessage, method: string): Promise<Re
 }
 
 /**
- * A zero-copy request body. `fetch` copies an array twice, which doubles its CPU time and uses 160
- * MB more for two concurrent parts. It sends a stream without `Content-Length`, which S3 rejects.
- * From a `Blob`, it reads only the size and the stream.
+ * A request body that `fetch` sends without copying. It poses as a `Blob`, of which `fetch` uses
+ * only `size` and `stream()`. A plain array would be copied twice, which doubles the CPU time, and
+ * takes 160 MB more for two concurrent upload parts. A plain stream would be sent without
+ * `Content-Length`, which S3 rejects.
  */
 class UncopiedBody extends Blob {
   readonly #bytes: Uint8Array<ArrayBuffer>;

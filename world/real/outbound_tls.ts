@@ -23,9 +23,9 @@ const NO_TLS = /does not use TLS|during the TLS handshake|ECONNRESET/;
 /** Opens all TLS connections of a network. */
 export class TlsDialer {
   /**
-   * Addresses whose last connection attempt has timed out. The next attempt first probes them with
-   * a socket that can be closed. Deno's own TLS socket stays open until the peer answers its
-   * handshake, so each attempt at a paused server would leak one.
+   * Addresses whose last connection attempt has timed out. The next attempt first checks with a
+   * `node:tls` socket that the server responds at all. Deno's own TLS socket can't be closed until
+   * the peer answers its handshake, so each attempt at a paused server would leak one.
    */
   readonly #silentAddresses = new Set<string>();
 
@@ -78,10 +78,12 @@ export class TlsDialer {
 }
 
 /**
- * Replaces a verified connection by one without Nagle's algorithm, which can delay a large request
- * by 40 ms. Deno's own TLS socket can't disable it if there is a client certificate. A `node:tls`
- * socket can, but doesn't validate servers reliably. So the new connection accepts only the exact
- * server certificate that `verified` has validated. If it fails, `verified` is returned.
+ * Reconnects to the server of `verified` with Nagle's algorithm disabled, because it can delay a
+ * large request by 40 ms. Returns `verified` itself if that fails.
+ *
+ * With a client certificate, only a `node:tls` socket can disable the algorithm. But `node:tls`
+ * doesn't validate servers reliably, so the new connection accepts only the exact server
+ * certificate that `verified` has validated.
  */
 async function withoutNagle(
   verified: DenoTlsConnection,

@@ -23,9 +23,10 @@ const BLOCKING_BUDGET_MS_MAX = 100;
 const BLOCKING_BUDGET_REFILL = 0.01;
 
 /**
- * Returns a function that checks whether {@link NON_BLOCKING_WRITE_BYTES} can be written now. It
- * calls poll(2), because Deno has no non-blocking write to stderr. Without glibc, the function
- * always returns true.
+ * Returns a function that checks whether {@link NON_BLOCKING_WRITE_BYTES} can be written to
+ * `descriptor` without blocking. The check may wait briefly for a slow reader. It calls poll(2),
+ * because Deno has no non-blocking write to stderr. Without glibc, the function always returns
+ * true.
  */
 export function openOutputCapacity(descriptor: number): () => boolean {
   const library = openLibc(SYMBOLS);
@@ -38,8 +39,9 @@ export function openOutputCapacity(descriptor: number): () => boolean {
 }
 
 /**
- * Returns a function that blocks briefly until the pipe is writable. Without the wait, any burst
- * would lose lines even with a healthy reader, because the reader needs time to wake up.
+ * Returns a function that waits briefly for a pipe to become writable, and returns whether it is.
+ * The waits are limited to 100 ms at once, and 1% of the time overall. Without them, a burst of log
+ * lines would be dropped even with a healthy reader, which needs time to wake up.
  *
  * @param awaitCapacity Waits up to `waitMs` for the pipe to become writable, and returns whether it
  * is.

@@ -156,9 +156,9 @@ export class ProxiedListener implements Listener {
 }
 
 /**
- * Reads the PROXY header and returns the client's connection. Without a complete header, all bytes
- * are passed through, because HTTP can identify the client with `X-Forwarded-For`, and the protocol
- * layer logs anything unrecognized.
+ * Reads the PROXY protocol header, and returns a connection whose `remote` is the client's address.
+ * If there is no valid header, the connection keeps the proxy's address, and delivers the bytes
+ * that were read. That is no error, because an HTTP proxy may send `X-Forwarded-For` instead.
  */
 async function readProxyHeader(connection: Connection): Promise<Connection> {
   let header: Uint8Array = new Uint8Array(0);

@@ -44,11 +44,12 @@ export function emptyRootStore(): void {
 }
 
 /**
- * Returns whether Deno has already loaded the store, to download the program's dependencies.
+ * Returns whether Deno has already loaded its store of root CAs, as it does to download
+ * dependencies. To find out, this selects a store with an invalid name and creates an HTTP client.
+ * That succeeds only if a store is loaded already.
  *
- * The probe is a store with an invalid name: loading it fails, unless a store is loaded already.
- * `deno` forgets that failure. The runtime of `deno compile` keeps it, and would fail every later
- * `fetch` and TLS connection. A compiled program downloads nothing, so it needs no probe.
+ * A compiled executable skips the test and returns false. It downloads nothing, and there a failed
+ * test would break every later `fetch` and TLS connection.
  */
 function isLoaded(): boolean {
   return !Deno.build.standalone && tryLoad(INVALID_STORE);

@@ -202,8 +202,9 @@ export class SecuredConnection implements Connection {
 }
 
 /**
- * Waits while the socket is paused, and returns whether it still reads. TLS buffers its input
- * without limit during a pause, and after the peer's `close_notify`.
+ * Waits until the TLS socket is no longer paused, and returns false if its input has ended. Call it
+ * before passing it more ciphertext. While paused, or after the peer's `close_notify`, the socket
+ * would buffer that input without limit.
  */
 async function awaitDemand(socket: Socket): Promise<boolean> {
   if (socket.isPaused()) await new Promise((resolve) => socket.once("resume", resolve));

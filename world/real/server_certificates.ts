@@ -72,9 +72,9 @@ export function pinErrorOf(
 }
 
 /**
- * Returns whether `node:tls` has refused the server's certificate itself, and not its host name.
- * The caller then reports the error of its first attempt, with Deno's own TLS library, which
- * explains the refusal better.
+ * Returns whether a `node:tls` error means that the server's certificate is not trusted. A wrong
+ * host name doesn't count. `node:tls` is only tried after Deno's own TLS library has refused the
+ * certificate. If this returns true, callers report that first error, which is clearer.
  */
 export function isUnpinned(error: unknown): boolean {
   return /^(?!ERR_).*CERT|^UNABLE_TO_VERIFY/.test((error as { code?: string })?.code ?? "");

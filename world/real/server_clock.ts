@@ -3,8 +3,8 @@
  *
  * While a task is always ready, Deno polls for I/O only once per 61 event loop iterations (tokio's
  * `event_interval`). On a busy node, that is about 100 ms. Deno polls immediately when no task is
- * ready, so this clock periodically defers its tasks and waits on a loopback socket. A node with a
- * reactor does not need this (`ffi/reactor.ts`).
+ * ready, so this clock periodically defers its tasks and waits on a loopback socket. A node that
+ * polls its sockets itself does not need this (`ffi/reactor.ts`).
  *
  * @module
  */

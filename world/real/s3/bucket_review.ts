@@ -154,9 +154,9 @@ function enabledRules(xml: string, element = "Rule"): string[] {
 }
 
 /**
- * Returns the storage classes in which objects under `prefix` become unreadable, or `null` if
- * access is denied. Intelligent-Tiering is one of them if its archive tiers are enabled. Only a
- * lifecycle rule moves objects there.
+ * Returns the S3 storage classes that would archive the objects under `prefix`, and so make them
+ * unreadable. Intelligent-Tiering counts only if a lifecycle rule moves the objects there, and its
+ * archive tiers are enabled. Returns `null` if access to that configuration is denied.
  */
 async function archiveClasses(
   client: S3Client,

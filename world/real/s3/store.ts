@@ -245,9 +245,9 @@ export class S3Store implements ObjectStore {
   }
 
   /**
-   * S3 responds with 403 for a missing object if the caller may not list the entire bucket. ⛔ Treat
-   * that as "missing" only if a listing succeeds and lacks the object. Otherwise a revoked
-   * permission would look like data loss.
+   * Turns `AccessDenied` into a `missing` error if the object doesn't exist. S3 responds with 403
+   * for a missing object if the caller may not list the entire bucket. ⛔ A successful listing must
+   * confirm that the object is absent. Otherwise a revoked permission would look like data loss.
    */
   async #translateDenial(error: unknown, name: string): Promise<unknown> {
     if (!(error instanceof S3Error) || error.code !== "AccessDenied") return error;
