@@ -13,8 +13,8 @@ export const MAX_PASSWORD_BYTES = 256;
 const KEY_SALT = ENCODER.encode("walrus password file");
 /**
  * Iteration count for deriving a key from a cluster password. It is higher than for user passwords.
- * In a cluster without users, no random secret is mixed in, so a captured session token or node
- * handshake lets an attacker guess the password offline.
+ * Handshakes between nodes use this key alone, so an attacker who captures one can guess the
+ * password offline.
  */
 const KEY_ITERATIONS = 100_000;
 
