@@ -29,8 +29,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     hasDir: true,
   },
   "compare-original": {
-    summary:
-      "the library compared with the original Walrus and RocksDB, in the original's workload",
+    summary: "the library compared with the original Walrus and RocksDB",
     program: new URL("peers/original_tables.ts", import.meta.url),
     hasDir: true,
   },
