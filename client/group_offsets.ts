@@ -96,9 +96,10 @@ export class GroupOffsets {
   }
 
   /**
-   * Takes over a partition that was assigned to the loop, and chooses the offset at which to read
-   * on. If the group's `committedOffset` differs from the one that the loop last saw, somebody else
-   * has committed, and the loop continues there. Otherwise it continues from its own progress.
+   * Takes over a partition that was assigned to the loop, and chooses where to resume reading. If
+   * the group has a `committedOffset` other than the one that the loop last saw, somebody else has
+   * committed, and the loop resumes there. Otherwise it resumes after the last message that it
+   * yielded or, without automatic commits, at `processedOffset`.
    */
   adopt(position: Position, committedOffset: number | null): void {
     if (committedOffset !== null && committedOffset !== position.committedOffset) {

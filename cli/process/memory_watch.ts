@@ -101,8 +101,9 @@ export interface MemoryAction {
 
 /**
  * Decides from each measurement whether to collect garbage, and whether to pause the work that
- * allocates much. Memory above a threshold may be live data that no collection frees. So a
- * collection is repeated only after further growth, and each pause has a time limit.
+ * allocates much. Memory above a threshold may be live data that no collection frees. So each pause
+ * has a time limit, and a collection is normally repeated only after further growth. The two
+ * exceptions are described at `#fullDeadlineMs` and `#isFollowUpDue`.
  */
 export class MemoryPressure {
   readonly #budgetBytes: number;

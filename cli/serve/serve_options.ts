@@ -246,8 +246,9 @@ Examples:
 }
 
 /**
- * Creates a flag that can also be set in the environment, such as `WALRUS_NODE_ID` for `--node-id`.
- * An empty variable counts as unset, because container templates often produce empty values.
+ * Creates a flag. If it requires a value, it can also be set in the environment, such as
+ * `WALRUS_NODE_ID` for `--node-id`. An empty variable counts as unset, because container templates
+ * often produce empty values.
  */
 function makeOption(flags: string, description?: string): Option {
   const option = new Option(flags, description);

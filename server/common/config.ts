@@ -291,10 +291,10 @@ export const MAX_BODY_BYTES: number = 18 * 1024 * 1024;
 /** Maximum overhead of an inter-node message for the topic, positions and lengths, in bytes. */
 const MESSAGE_HEAD_BYTES_MAX = 1024;
 /**
- * Maximum size of an append, in bytes of encoded records. It is what remains of one message between
- * nodes, because replication never splits an append (replication/segment/whole_batch_read.ts). The
- * message may also carry {@link READ_BYTES_MAX} of earlier records, and later appends from the same
- * block on disk (*frame*).
+ * Maximum size of an append, in bytes of encoded records. An append must fit in one inter-node
+ * message, because replication never splits it (replication/segment/whole_batch_read.ts). The limit
+ * leaves room for the rest of that message: its header, {@link READ_BYTES_MAX} of earlier records,
+ * and later appends from the same block on disk (*frame*).
  */
 export const APPEND_BYTES_MAX: number = MAX_BODY_BYTES - READ_BYTES_MAX -
   DEFAULT_LIMITS.frameBytesTarget - MESSAGE_HEAD_BYTES_MAX;

@@ -55,9 +55,9 @@ export interface CommitRecord {
   journalWrittenPosition: number;
   journalSyncedPosition: number;
   /**
-   * The ends of the logs that have bypassed the journal, and written directly to their extents,
-   * since the older of the two checkpoints on disk. A log can have two entries: the end of its
-   * synced frames, and a later end that is written but not synced.
+   * The end positions of logs that wrote directly to their extents, bypassing the journal. Only
+   * writes since the older of the two checkpoints on disk count. A log can have two entries: the
+   * end of its synced frames, and a later end that is written but not synced.
    */
   logs: CommittedEnd[];
 }

@@ -282,9 +282,9 @@ export class Reserve {
     if (!hasMessages(batch) || this.accessFor(logName, false) !== null) return null;
     const batchBytes = Math.min(batch.bytes.length, this.#world.limits.extentWriteBytesMin);
     const fits = this.#tryReserveInFiles(pendingBytes + batchBytes);
-    // Try to recreate the file that reserves disk space, if this append doesn't fit without it. A
-    // small store (`growsWithStore`) tries even if the append fits, because one soon won't. The
-    // attempt runs in the background, too late for the append that triggers it.
+    // `fits` means that free space in the data files can stand in for the missing reserve file. If
+    // it can't, reject this append, and try to restore the file in the background for later ones.
+    // A small store (`growsWithStore`) tries in either case, because its free space soon runs out.
     if (!fits || this.#options.growsWithStore) this.#maybeReserve();
     if (fits) return null;
     if (this.#lastError !== null) {

@@ -45,8 +45,8 @@ export async function uploadNewLog(
     ranges: [range],
     rateLimit: { key: "compaction", bytesPerSecond },
   };
-  // ⛔ Fail if a live node uses another bucket than this node, because this node's may be the wrong
-  // one. The object would then be marked as uploaded, but no restore would find it.
+  // ⛔ Fail if a live node appears to use a different bucket (`unseenNodes`). This node may be the
+  // misconfigured one. The object would then be marked as uploaded, but no restore would find it.
   const other = unseenNodes().find(isLive);
   if (other !== undefined) {
     throw new UnavailableError(

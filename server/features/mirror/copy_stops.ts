@@ -79,9 +79,9 @@ export class CopyStops {
   }
 
   /**
-   * Whether the copy has caught up, so that its permission to skip lost records must end. ⛔ The
-   * permission ends without waiting for another fetch. The source could lose more records before
-   * that fetch, and they would be skipped without an operator's consent (rule MR4 in
+   * Whether the copy is allowed to skip records that the source has lost, but has now caught up.
+   * ⛔ That permission must then end at once, not at the next fetch. Otherwise records that the
+   * source loses in between would be skipped without an operator's consent (rule MR4 in
    * docs/internals/mirror.md).
    */
   get #isSkipComplete(): boolean {

@@ -30,10 +30,14 @@ export interface LastMessages {
 }
 
 /**
- * Returns the digest of the last message that a copy had before `mirror recopy` emptied it.
- * ⛔ Consumers keep their offsets, so the source must still have that message (rule MR14 in
- * docs/internals/mirror.md). Returns `null` if no digest was recorded, or once the new copy, which
- * ends at `endOffset`, has passed the message.
+ * Returns the digest of the last message that a mirrored partition had before `mirror recopy`
+ * emptied it. Returns `null` if no digest was recorded, or if the message has been copied again.
+ *
+ * ⛔ The caller must check that the source still has this message. Consumers keep their offsets
+ * across a recopy, so they would skip records if the source's log had been replaced (rule MR14 in
+ * docs/internals/mirror.md).
+ *
+ * @param endOffset The end of the new copy.
  */
 export function replacedLastMessageOf(info: PartitionInfo, endOffset: number): LastMessages | null {
   const last = info.topic.recopy?.lastMessages[info.index];

@@ -1,9 +1,10 @@
 /**
- * A committed offset from the source may be stored only after the source has confirmed that the
- * copy still matches its log (MR8 in docs/internals/mirror.md). The mirror rereads the offsets
- * periodically. On a slow link, it has read a newer offset by the time that the confirmation
- * arrives, and the newer one needs a confirmation of its own. This module keeps the earlier offsets
- * until then. Otherwise an active group's offset would never be stored.
+ * Remembers committed offsets that were read from the source, until they may be stored.
+ *
+ * After the mirror reads an offset, it must verify that the copy still matches the source's log.
+ * Only then may it store the offset (MR8 in docs/internals/mirror.md). The mirror rereads the
+ * offsets periodically, and on a slow link the next read comes before the verification. If each
+ * read replaced the previous one, an active group's offset would never be stored.
  *
  * @module
  */

@@ -107,9 +107,11 @@ async function findOffsetAt(
 /**
  * Returns a copy of the segment list and the matching high watermark. They must be from the same
  * moment. If a seal came in between, the high watermark would lie in a segment that the list lacks.
- * The largest timestamp so far restarts with each segment, so a binary search across that boundary
- * would miss messages. The list is copied because retention shifts its elements, which would make
- * the search skip a segment.
+ * The binary search would then span two segments and miss messages: it relies on the running
+ * maximum of the timestamps, which is reset at the start of each segment.
+ *
+ * The list is copied because retention shifts its elements, which would make the search skip a
+ * segment.
  */
 async function segmentsNow(
   routes: Routes,

@@ -56,8 +56,9 @@ export interface ConnectionHistory {
   readonly move: "none" | "new" | "old";
   /**
    * Whether the client has sent ApiVersions on this connection. If not, a leader change alone
-   * doesn't redirect its fetches. This singles out the fetch connections of `@platformatic/kafka`.
-   * After an error, that client fetches from old offsets, and delivers a second of messages twice.
+   * doesn't redirect its fetches. The exception is meant for `@platformatic/kafka`, which sends no
+   * ApiVersions on its fetch connections. After an error such as a redirect, that client fetches
+   * from old offsets, and delivers one second's worth of messages again.
    */
   readonly hasNegotiated: boolean;
   /**
