@@ -96,9 +96,10 @@ export class GroupOffsets {
   }
 
   /**
-   * Takes over a partition that was assigned to the loop, and chooses the offset at which to read
-   * on. If the group's `committedOffset` differs from the one that the loop last saw, somebody else
-   * has committed, and the loop continues there. Otherwise it continues from its own progress.
+   * Takes over a partition that was assigned to the loop, and chooses where to resume reading. If
+   * the group has a `committedOffset` other than the one that the loop last saw, somebody else has
+   * committed, and the loop resumes there. Otherwise it resumes after the last message that it
+   * yielded or, without automatic commits, at `processedOffset`.
    */
   adopt(position: Position, committedOffset: number | null): void {
     if (committedOffset !== null && committedOffset !== position.committedOffset) {
@@ -127,9 +128,10 @@ export class GroupOffsets {
   }
 
   /**
-   * Called when the caller commits by itself. The first time, it warns, and stops the automatic
-   * commits unless `autoCommit` is `true`. ⛔ Such a caller probably collects messages in a buffer.
-   * An automatic commit would include the buffered messages, and a crash would then lose them.
+   * Called when the application commits explicitly while automatic commits are on. The first time,
+   * it warns, and stops the automatic commits unless `autoCommit` is `true`. ⛔ The application
+   * probably collects messages in a buffer. An automatic commit would include the buffered
+   * messages, and a crash would then lose them.
    */
   onCallerCommit(): void {
     if (this.#committer !== "loop") return;

@@ -215,9 +215,9 @@ export async function recover(
     { ...world, cold, files, key, lastCommit },
     report,
   );
-  // ⛔ Retain the journal extents that only the previous checkpoint needs. Don't if recovery has
-  // fallen back to the older checkpoint: the extents before that one were already freed, and may
-  // belong to a log by now.
+  // ⛔ The store keeps two checkpoints. Retain the journal extents that only the older one needs.
+  // The exception is when recovery has fallen back to the older one. The journal extents before its
+  // start were already freed, and may belong to a log by now.
   if (!isFallback) recovery.heldExtents.push(...olderExtents);
   if (report.clean) recovery.requireFilesOf(checkpoint.image.logs);
   const image = report.clean ? checkpoint.image : await recovery.run();
@@ -373,9 +373,11 @@ class Recovery {
   }
 
   /**
-   * Returns whether recovery must scan the log for frames after its known end. ⛔ It must not if the
-   * log's last extent is of an earlier journal epoch. The current epoch never writes to such an
-   * extent, so any later frame there belongs to a rejected append. Accepting it would hide the
+   * Returns whether recovery must scan the log for frames after its known end.
+   *
+   * ⛔ Never scan an extent of an earlier journal epoch. The store begins a new epoch at each start
+   * and after a rejected write, and then no longer writes to the old extents. So a frame after the
+   * known end of such an extent belongs to a rejected append. Accepting it would hide the
    * acknowledged records that have the same positions in the journal.
    */
   #mayHaveGrown({ extents }: LogImage): boolean {

@@ -1,8 +1,10 @@
 /**
- * Looks up segments inside folded ranges by reading their manifests. The sweep and the verification
- * use it.
+ * Looks up segments inside folded ranges, for the bucket's garbage collection and verification. A
+ * *folded range* is one metadata entry that replaces those of many offloaded segments. Only its
+ * *manifest*, an object in the bucket, lists these segments.
  *
- * Rule F2 is defined in docs/internals/tiered-storage.md.
+ * ⛔ Nothing in a range may be deleted while its manifest is unreadable (rule F2 in
+ * docs/internals/tiered-storage.md).
  *
  * @module
  */
@@ -38,9 +40,10 @@ export class FoldedLogs {
   }
 
   /**
-   * Whether the segment has been deleted or replaced. Unlike `MetadataState.isGone()`, it also
-   * looks inside a folded range, by reading the range's manifest. ⛔ F2. Returns `null` if that
-   * manifest is missing or corrupt. Nothing in such a range may be deleted.
+   * Whether the segment has been deleted or replaced. Unlike `MetadataState.isGone()`, this also
+   * works for an offloaded segment that is listed only in a manifest in the bucket. Returns `null`
+   * if that manifest is unreadable. ⛔ The caller must then keep the segment's objects (rule F2 in
+   * docs/internals/tiered-storage.md).
    *
    * @throws {ObjectStoreError} if the bucket is unavailable.
    */
@@ -74,9 +77,9 @@ export class FoldedLogs {
   }
 
   /**
-   * Reads a folded range's manifest, or returns `null` if it is unusable. It tries the prefix that
-   * the range names, and then the current one: old metadata may name a prefix that has since been
-   * copied to the current one and deleted.
+   * Reads a folded range's manifest, or returns `null` if it is missing, archived or corrupt. It
+   * looks under the bucket prefix that is recorded in the range, and then under the current prefix,
+   * because the objects may have been moved there since.
    */
   async #load(folded: Folded): Promise<RangeSegments | null> {
     for (const prefix of new Set([folded.range.stored!, this.#source.prefix])) {

@@ -1,7 +1,7 @@
 /**
  * Counts the records that were deleted before a group consumed them. A committed offset below the
- * log start offset reveals such a loss, but the next commit may overwrite that offset before
- * metrics are scraped.
+ * log start offset reveals such a loss, but only until the next commit overwrites it. So the loss
+ * is counted at that commit, and not when metrics are scraped.
  *
  * @module
  */
@@ -37,7 +37,9 @@ export class SkippedRecords {
       const info = routes.partitionNow(partition.name);
       if (info === undefined || offset === null) return [];
       const startOffset = logStartOffsetOf(info);
-      const committed = committedOffsets.table.offsetOf(partition, group)?.offset ?? startOffset;
+      const stored = committedOffsets.table.offsetOf(partition, group);
+      if (stored === undefined || stored.commitMetadata?.isEarliest) return [];
+      const committed = stored.offset;
       // A consumer that commits an offset below the log start offset has read the records before
       // it.
       if (committed >= startOffset || offset < startOffset) return [];

@@ -40,8 +40,9 @@ export interface CopyReport {
   /** The high watermark. */
   readonly offset: number;
   /**
-   * When the source last confirmed that the copy matches its log, in milliseconds after this report
-   * was requested. It is negative if that was before the request, and `null` if it never happened.
+   * When the source last confirmed that the copy matches the source's log, or `null` if it never
+   * has. The time is in milliseconds, relative to when this node received the request for the
+   * report. An earlier confirmation is negative.
    */
   readonly verifiedAfterMs: number | null;
   /** Whether it is neither stopped nor failing. */
@@ -127,9 +128,11 @@ export class Copier {
   }
 
   /**
-   * Returns the state of each partition that this node copies. ⛔ MR8. It first waits briefly until
-   * the source has accepted a fetch that was sent after this call. That shows that the copy still
-   * matched the source's log when the caller read the source's committed offsets.
+   * Returns the state of each partition that this node copies. It first waits briefly for the
+   * source to accept a new fetch of each partition, which confirms that the copy still matches the
+   * source's log. ⛔ A group's offset here may advance to one that was read from the source only
+   * after such a confirmation (rule MR8 in docs/internals/mirror.md). The partitions in `compared`
+   * also start comparing their last messages with the source's.
    */
   async verify(compared: readonly string[]): Promise<CopyReport[]> {
     const { clock } = this.#deps.context;

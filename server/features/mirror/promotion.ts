@@ -170,9 +170,10 @@ export class Promoter {
   }
 
   /**
-   * ⛔ MR11. Returns whether each copy ends at the source's offset in `ends`, and has the same last
-   * batch as the source. A copy must reach that offset by `untilMs`. The comparison of the last
-   * batches may take longer, as on a slow link.
+   * Waits until each copy ends at the source's offset in `ends`, and has the same last batch as
+   * the source (⛔ rule MR11 in docs/internals/mirror.md). Returns false if a copy hasn't reached
+   * its offset by `untilMs`. The comparison of the last batches may continue beyond `untilMs`,
+   * unless the promotion is forced.
    */
   async #compareCopies(ends: ReadonlyMap<string, number>, untilMs: number): Promise<boolean> {
     const { context: { clock }, nodes, spec } = this.#session;
@@ -363,9 +364,12 @@ export class Promoter {
   }
 
   /**
-   * ⛔ MR7. No copied record may become visible after the promotion has returned. So this waits
-   * until each segment that was open at the promotion is sealed, or its leader has applied the
-   * promotion and committed its earlier appends.
+   * Waits for the copied records that are still in flight. ⛔ None may become visible after the
+   * promotion has returned (rule MR7 in docs/internals/mirror.md). A partition is done when its
+   * open segment has been sealed, or when its leader has applied the promotion and committed its
+   * earlier appends.
+   *
+   * @throws {UnavailableError} if a partition isn't done within `DRAIN_MS.max`.
    */
   async #drain(topics: readonly string[]): Promise<void> {
     const { context: { clock, metadata, routes }, nodes } = this.#session;

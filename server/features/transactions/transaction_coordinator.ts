@@ -354,8 +354,10 @@ export class TransactionCoordinator implements TransactionApi {
     const names = offsets.map(({ partition }) => partition);
     const positions = await this.#deps.committedOffsets.fetchOffsets(groupId, names);
     for (const { from, partition } of offsets) {
-      const offset = positions.get(partition)?.offset ?? null;
+      const { commitMetadata, offset = null } = positions.get(partition) ?? {};
       if (offset === from) continue;
+      // The start of the log may have advanced since the client read it as the committed offset.
+      if (commitMetadata?.isEarliest && (from ?? Infinity) < offset!) continue;
       throw new OffsetMismatchError(
         `group ${groupId} has committed ${offset === null ? "no offset" : `offset ${offset}`} in ` +
           `${partition}, expected ${from ?? "none"}: resume from the committed offset`,
@@ -391,9 +393,9 @@ export class TransactionCoordinator implements TransactionApi {
   }
 
   /**
-   * Returns the partitions in which the group has pending transactional offsets. Call this before
-   * reading the offsets. An offset is pending as soon as its append starts. Without these two
-   * rules:
+   * Returns the partitions for which an unfinished transaction has offsets of the group, including
+   * offsets whose append is still in flight. Call this before reading the committed offsets. If the
+   * order were reversed, or appends in flight didn't count, this could happen:
    *
    * 1. Member 1 sends offset 100. While that is being appended, the group rebalances.
    * 2. Member 2 fetches the committed offset, and gets the old value, 50.

@@ -97,8 +97,8 @@ async function sourcesOf(
     const found = info !== undefined && !isFolded
       ? [info]
       : await foldedSourcesOf(routes, view, { ...aborted[at]!, start, end });
-    // The list of aborted transactions is found from the end of the segment's original log. If the
-    // segment has since been deleted, or compaction has replaced that log, the list can't be read.
+    // A segment's aborted transactions are listed in its control records. Those are gone if the
+    // segment was deleted or compacted after `view` was taken, so the read must fail.
     if (found === null || !found.every(hasControlRecords)) {
       throw new UnavailableError(`segment ${segment} of ${name} was deleted during the read`);
     }
@@ -123,9 +123,10 @@ async function sourcesOf(
 }
 
 /**
- * Returns the segments of an item of `view.aborted` that lies in a folded range, which is one
- * metadata entry for many offloaded segments. Returns `null` if some of them are no longer in that
- * range.
+ * Returns the offloaded segments whose lists of aborted transactions a read needs, for one item of
+ * `view.aborted`. Metadata has only one entry for many such segments (a *folded range*), so they
+ * are looked up in its manifest in the bucket. Returns `null` if that range no longer includes all
+ * of them.
  */
 async function foldedSourcesOf(
   { segments }: Routes,

@@ -18,8 +18,8 @@ import { findHighWatermark } from "./leader_reads.ts";
 import type { Routes } from "../routing/routes.ts";
 
 /**
- * Validates a client's leader epoch. Returns `undefined` synchronously in the common case that it
- * is the current one.
+ * Validates a client's leader epoch, unless it is negative, and returns the current one. It is
+ * synchronous in the common case that local metadata has the partition and the epoch is valid.
  *
  * @throws {FencedLeaderEpochError | UnknownLeaderEpochError | UnknownTopicError}
  */
@@ -27,18 +27,23 @@ export function checkLeaderEpoch(
   routes: Routes,
   partition: string,
   leaderEpoch: number,
-): Promise<void> | undefined {
+): Promise<number> | number {
   const info = routes.partitionNow(partition);
-  if (info !== undefined && leaderEpochOf(info) === leaderEpoch) return undefined;
-  return partitionAtLeast(routes, partition, leaderEpoch)
-    .then((found) => requireLeaderEpoch(partition, { leaderEpoch, current: leaderEpochOf(found) }));
+  const known = info && leaderEpochOf(info);
+  if (known !== undefined && (known === leaderEpoch || leaderEpoch < 0)) return known;
+  return partitionAtLeast(routes, partition, leaderEpoch).then((found) => {
+    const current = leaderEpochOf(found);
+    if (leaderEpoch >= 0) requireLeaderEpoch(partition, { leaderEpoch, current });
+    return current;
+  });
 }
 
 /**
- * ⛔ A client with an older epoch must validate its position before it reads on. Otherwise it would
- * skip the messages that have replaced those it has read.
+ * Throws unless the client's leader epoch is the current one. ⛔ A new epoch means that offsets may
+ * have been reused for other messages. The error makes the client validate its position. Otherwise
+ * it would skip the new messages at the offsets that it has already read.
  *
- * @throws {FencedLeaderEpochError | UnknownLeaderEpochError} unless `leaderEpoch` is `current`.
+ * @throws {FencedLeaderEpochError | UnknownLeaderEpochError}
  */
 export function requireLeaderEpoch(
   partition: string,
@@ -54,8 +59,9 @@ export function requireLeaderEpoch(
 }
 
 /**
- * Returns the end offset of an epoch, but at least the log start offset. The end of the current
- * epoch must come from the leader, because a lower value looks like a truncation.
+ * Returns the offset at which a leader epoch ends, but at least the log start offset. For the
+ * current epoch, it asks the leader for the high watermark. A stale local value could be below the
+ * consumer's position, which the consumer would take for a truncation.
  *
  * @throws the errors of `findHighWatermark()`.
  */

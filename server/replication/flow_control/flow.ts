@@ -14,11 +14,9 @@ export class Flow {
   isHeavy = false;
   /** Its light appends in flight, in bytes. */
   lightBytes = 0;
-  /**
-   * `heavyMs` is when an append that exceeded this flow's share was last admitted. `slowedMs` is
-   * the same, but only for appends that had to wait first.
-   */
+  /** When an append that exceeded this flow's share was last admitted. */
   heavyMs = -Infinity;
+  /** When an append that exceeded this flow's share was last admitted after waiting in line. */
   slowedMs = -Infinity;
   /**
    * What is known about the client, which decides whether its waiting appends are still stored.
@@ -53,10 +51,11 @@ export class Flow {
   }
 
   /**
-   * Notes that the client has closed its connection, so that its waiting appends are dropped.
+   * Notes that the client has closed its connection. Its appends that still wait for admission are
+   * then dropped, unless it has used `acks=0`.
    *
-   * ⛔ The client may reconnect and write a newer value for the same key. That append can be
-   * admitted first, and the old one would then overwrite it.
+   * ⛔ If they were kept, the client could reconnect and write a newer value for the same key. The
+   * new append could be admitted first, and the old one would then overwrite it.
    */
   onHangUp(): void {
     if (this.sender === "connected") this.sender = "gone";

@@ -93,10 +93,12 @@ export interface Call {
    */
   blockNextRequest(until: Promise<void>): void;
   /**
-   * Lets the coordinator take over the memory accounting of a request that waits for other members.
+   * For a request that waits for other group members, such as JoinGroup. Returns its size, and a
+   * callback that frees its buffer and this session's memory reservations. The group coordinator
+   * calls that once it has counted the request against its own memory limit.
    *
-   * @param payloads The request's binary fields. They are views of its buffer, which is freed
-   * during the wait.
+   * @param payloads The request's binary fields. They are views of the buffer, so they are empty
+   * after the callback.
    */
   held(payloads: readonly Uint8Array[]): HeldRequest;
   /** Whether the request must not wait, because the connection is about to close. */
@@ -136,8 +138,10 @@ export function checkEpoch(
   { broker }: Call,
   partition: string,
   leaderEpoch: number,
-): Promise<void> | undefined {
-  return leaderEpoch <= 0 ? undefined : broker.checkLeaderEpoch(partition, leaderEpoch);
+): Promise<unknown> | undefined {
+  if (leaderEpoch <= 0) return undefined;
+  const current = broker.checkLeaderEpoch(partition, leaderEpoch);
+  return typeof current === "number" ? undefined : current;
 }
 
 /** Default concurrency within a request, so that one slow item doesn't block the others. */

@@ -12,6 +12,7 @@
 import { concatBytes, runSync } from "../../../../world/mod.ts";
 import {
   decodeOffsetRecord,
+  EARLIEST_COMMIT,
   GROUP_STATE,
   type OffsetCommit,
 } from "../../../features/groups/offsets/mod.ts";
@@ -84,9 +85,9 @@ export function offsetsRecordsOf(
     const isVisible = entry.kind === "offset" && call.broker.isOffsetVisible(entry);
     const fields = isVisible ? fieldsOf(entry, { writer, timestampMs: message.timestampMs }) : null;
     if (fields !== null) batch.addFields(message, fields);
-    // The last record of this read is hidden from the client. Send a tombstone with empty names at
-    // its offset. A client advances only past records that it receives, and lag monitors wait until
-    // they have reached the end offset.
+    // The last record of this read must be hidden from the client, so send a placeholder at its
+    // offset: a tombstone with an empty group and topic. A client advances only past records that
+    // it receives, and lag monitors wait until they have reached the end offset.
     else if (message === messages.at(-1)) {
       batch.addFields(message, [OFFSET_KEY(writer, { group: "", topic: "", partition: -1 }), null]);
     }
@@ -109,7 +110,9 @@ function fieldsOf(
     const { index: partition, topic } = parsePartitionName(name);
     const commit = commitMetadata ?? { leaderEpoch: -1, metadata: "", committedMs: timestampMs };
     const key = OFFSET_KEY(writer, { group, topic, partition });
-    return [key, offset === null ? null : OFFSET_VALUE(writer, { offset, ...commit })];
+    if (offset === null) return [key, null];
+    const committed = commitMetadata?.isEarliest ? EARLIEST_COMMIT : offset;
+    return [key, OFFSET_VALUE(writer, { offset: committed, ...commit })];
   }
   const key = GROUP_KEY(writer, { group });
   if (commitMetadata === null) return [key, null];
