@@ -39,7 +39,7 @@ export class SearchRun {
 
   /** A line such as `overload: 24 seeds`. */
   get coverage(): string {
-    return `${this.#search.name}: ${this.#seedCount} seeds`;
+    return `${this.#search.name}: ${this.#seedCount} ${this.#seedCount === 1 ? "seed" : "seeds"}`;
   }
 
   /** Yields at least one step. The budget begins when the first step is taken. */

@@ -16,10 +16,7 @@ const DRAWN = { fraction: 0.25, lightMs: 5000 };
 // slowest node yielded as the overload began.
 const OVERLOAD_PINS = [1, 5, 5106, 21432601, 99447448];
 const SHARE_PINS = [1];
-/**
- * An overloaded disk below this rate may be reported as stalled, which moves leaders and fails
- * sends. See the limits in `docs/internals/flow-control.md`.
- */
+/** A slower disk may be reported as stalled: see the limits in `docs/internals/flow-control.md`. */
 const SLOW_DISK_BYTES_PER_SECOND = 5e6;
 
 for (const seed of new Set([...OVERLOAD_PINS, ...testSeeds(3)])) {
@@ -33,9 +30,9 @@ for (const seed of new Set([...OVERLOAD_PINS, ...testSeeds(3)])) {
     );
     const context = JSON.stringify({ spec, bytesPerSecond, lightMs, problems });
     const isSlowDisk = Math.min(...spec.diskBytesPerSecond) < SLOW_DISK_BYTES_PER_SECOND;
-    const hasStalled = problems.some((line) => line.includes("disk is stalled"));
-    if (bounds === DRAWN && isSlowDisk && hasStalled) print(`known limit: ${context}`);
-    else assert.deepEqual(problems, [], context);
+    const isKnownLimit = (line: string) =>
+      bounds === DRAWN && isSlowDisk && line.includes("warn disk is stalled");
+    assert.deepEqual(problems.filter((line) => !isKnownLimit(line)), [], context);
     assert.ok(fraction > bounds.fraction, context);
     assert.ok(lightMs.median < bounds.lightMs, context);
   });
