@@ -7,7 +7,7 @@
  * | flag | default | meaning |
  * | ---- | ------- | ------- |
  * | `--cases` | `1..200` | a case number, or a range |
- * | `--minutes` | none | starts cases for this long, and ignores the end of the range |
+ * | `--minutes` | 0 | starts further cases after the range, until the sweep has run this long |
  * | `--kind` | all | a regular expression; skips the cases of other kinds |
  * | `--seed` | `WALRUS_TEST_SEED` | selects the faults |
  * | `--jobs` | 3 | the number of concurrent cases |
@@ -155,7 +155,7 @@ async function main(): Promise<number> {
     options: {
       cases: { type: "string", default: "1..200" },
       cluster: { type: "boolean" },
-      minutes: { type: "string" },
+      minutes: { type: "string", default: "0" },
       kind: { type: "string", default: "" },
       seed: { type: "string", default: `${firstTestSeed()}` },
       jobs: { type: "string", default: "3" },
@@ -169,9 +169,8 @@ async function main(): Promise<number> {
   const results: Result[] = [];
   let next = first;
   const endMs = performance.now() + 60_000 * Number(flags.minutes);
-  const hasNext = () => flags.minutes === undefined ? next <= last : performance.now() < endMs;
   await Promise.all(Array.from({ length: Number(flags.jobs) }, async () => {
-    while (hasNext()) {
+    while (next <= last || performance.now() < endMs) {
       const result = await run(next++);
       if (result !== null) results.push(result);
     }

@@ -135,8 +135,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
     summary: "searches of damage to a single real node, and to one of three",
     estimatedMinutes: 10,
     phases: (effort) => [oneByOne(
-      programStep("tests/damage/main.ts", `--minutes=${5 * effort}`),
-      programStep("tests/damage/main.ts", "--cluster", `--minutes=${3 * effort}`),
+      // The cases cycle through the kinds of files, so even a slow host must run the first 50.
+      programStep(
+        "tests/damage/main.ts",
+        `--cases=1..${Math.ceil(50 * effort)}`,
+        `--minutes=${5 * effort}`,
+      ),
+      programStep("tests/damage/main.ts", "--cluster", "--cases=1", `--minutes=${3 * effort}`),
     )],
   },
   features: {
