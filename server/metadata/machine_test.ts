@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { encodeCommand, encodeSnapshot } from "./mod.ts";
+import { encodeCommand, encodeSnapshot, openSegmentOf } from "./mod.ts";
 import { MetadataMachine } from "./machine.ts";
-import { creation, sealing } from "../../tests/helpers/metadata/mod.ts";
+import { StateCapture } from "./state_capture.ts";
+import { creation, registration, sealing, stateAfter } from "../../tests/helpers/metadata/mod.ts";
 
 const CREATE = creation();
 const SEAL = sealing(1, 0);
@@ -41,4 +42,17 @@ Deno.test("MetadataMachine.isPermanentlyEnded() also uses a snapshot that this p
   assert.deepEqual([isEnded(1), isEnded(2)], [false, false]);
   machine.snapshotIsDurable(2);
   assert.deepEqual([isEnded(1), isEnded(2)], [true, false], "it was taken before the second seal");
+});
+
+Deno.test("A snapshot in progress doesn't see that a restarted node is no longer advertised", () => {
+  const state = stateAfter([registration(1), registration(2), registration(3), CREATE]);
+  const partition = state.partitions.get("t")!;
+  Object.assign(openSegmentOf(partition), { replicas: [1, 2, 3] });
+  partition.advertisedLeader = 2;
+  const capture = new StateCapture(state);
+  const restart = registration(2, { nodeEpoch: "restarted" });
+  capture.onCommand(restart);
+  state.apply(restart, []);
+  assert.equal(partition.advertisedLeader, undefined);
+  assert.equal(capture.take(partition).advertisedLeader, 2);
 });

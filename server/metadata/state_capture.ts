@@ -63,7 +63,10 @@ export class StateCapture {
       case "offloadSegments":
         return command.segments.map(({ partition }) => partitions.get(partition));
       case "registerNode":
-        return this.#shared.values().filter((each) => openSegmentOf(each).replicas.length === 1);
+        // A restarted node resumes its sole replicas, and stops being an advertised leader.
+        return this.#shared.values().filter((each) =>
+          openSegmentOf(each).replicas.length === 1 || each.advertisedLeader === command.id
+        );
       case "claimBackup":
       case "reportBackupCorruption":
         return [];
