@@ -303,10 +303,14 @@ export class GroupConsumer {
     );
     if (missed.length === 0) return true;
     const names = new Set(missed.map(({ partition }) => `${topic}/${partition}`));
+    // A partition that the member owns was either lost and regained, or never reached that offset.
+    const alternative = missed.some(({ partition }) => this.#offsets.owned.has(partition))
+      ? ", or it has not yielded that offset yet (pass a message, not the next offset)"
+      : "";
     onError(
       new PartitionLostError(
-        `This member of group ${group} lost ${[...names].join(", ")} before a commit. ` +
-          "The uncommitted messages are delivered again.",
+        `This member of group ${group} lost ${[...names].join(", ")} before a commit` +
+          `${alternative}. The uncommitted messages are delivered again.`,
       ),
     );
     return false;

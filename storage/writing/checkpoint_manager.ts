@@ -3,7 +3,7 @@
  *
  * ## Checkpoints
  *
- * Without checkpoints, the journal would grow for ever, and so would the time to replay it after a
+ * Without checkpoints, the journal would grow forever, and so would the time to replay it after a
  * crash. A checkpoint is a file that lists all logs and their extents. Recovery replays only the
  * journal after the checkpoint's *mark* (`checkpoint_mark.ts`). By default, one is due:
  *

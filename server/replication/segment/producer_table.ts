@@ -358,7 +358,7 @@ export class ProducerTable {
    * Lets each producer's next batch skip sequence numbers, after a restore from a backup (rule M9
    * in docs/internals/restore.md). Suppose that a producer had sent sequence numbers up to 500, and
    * the backup has them up to 450. Its next batch starts at 501, and would otherwise be rejected as
-   * out of order for ever.
+   * out of order forever.
    */
   allowGaps(): void {
     for (const { last } of this.#producers.values()) if (last !== null) last.mayLeaveGap = true;

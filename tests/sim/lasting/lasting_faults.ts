@@ -1,5 +1,5 @@
 /**
- * A simulation in which one node keeps its fault for ever, like TigerBeetle's liveness mode.
+ * A simulation in which one node keeps its fault forever, like TigerBeetle's liveness mode.
  * Clients of the healthy nodes must make progress, no acknowledged message may be lost, and `check`
  * must name the node.
  *

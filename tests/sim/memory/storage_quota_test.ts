@@ -64,7 +64,7 @@ async function transactional(user: LimitedUser, transactionalId: string) {
 const queuePath = (client: number, topic = TOPIC) => `/v1/topics/${topic}/queues/q${client}`;
 
 const ATTACKS: Readonly<Record<string, Attack>> = {
-  "commits offsets for ever new groups": async (user, client) => {
+  "commits offsets forever new groups": async (user, client) => {
     const kafka = await user.kafkaCoordinator();
     return (step) =>
       kafka.ask("OffsetCommit", 2, {

@@ -208,7 +208,7 @@ Deno.test("A Kafka session lasts as long as its newest token, which must have th
 
   const late = await kafka();
   const { sessionLifetimeMs } = await logIn(late, await issuer.token({ lifetimeS: -2 }));
-  assert.ok(sessionLifetimeMs > 0 && sessionLifetimeMs <= 4000, "0 would mean for ever");
+  assert.ok(sessionLifetimeMs > 0 && sessionLifetimeMs <= 4000, "0 would mean forever");
   assert.match(
     (await logIn(late, await issuer.token({ sub: "ann" }))).errorMessage!,
     /belongs to "oidc:billing"/,
