@@ -26,6 +26,7 @@ export function brandErrors(scope: string, classes: Readonly<Record<string, Erro
     if (Object.hasOwn(type.prototype, brand)) continue;
     Object.defineProperty(type.prototype, brand, { value: true });
     Object.defineProperty(type, Symbol.hasInstance, {
+      configurable: true, // like any static method
       value(this: ErrorClass, value: unknown): boolean {
         // A subclass without a brand inherits this method, and must not match its siblings.
         if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);

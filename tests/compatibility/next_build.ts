@@ -78,10 +78,10 @@ const NEW_API: readonly Edit[] = [
   insert("server/protocols/http/routes/nodes.ts", {
     before: 'route("GET /v1/node", {',
     text: `route("PUT /v1/cluster/label", {
-        summary: "Set the label", json: z.object({ label: z.string() }), response: noContent("Done"),
+        id: "setLabel", summary: "Set the label", json: z.object({ label: z.string() }), response: noContent("Done"),
       }, ({ broker, json }) => broker.labelCluster(json.label)),
       route("GET /v1/nodes/{id}/label", {
-        summary: "Get the label", params: NodePath, response: jsonOf(z.object({ label: z.string() }), "The label"),
+        id: "getLabel", summary: "Get the label", params: NodePath, response: jsonOf(z.object({ label: z.string() }), "The label"),
       }, async ({ broker, params }) => ({ label: await broker.labelAt(params.id) })),`,
   }),
 ];
