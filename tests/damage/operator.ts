@@ -84,6 +84,11 @@ export class Operator {
     return /^UNKNOWN the end of each partition/m.test(this.#report);
   }
 
+  /** Whether a restore has announced that offsets may be reused, in all topics or in this one. */
+  mayReuseOffsets(topic: string): boolean {
+    return this.areEndsUnknown || this.#report.includes(`\nUNKNOWN ${topic}: its last offsets.`);
+  }
+
   /** Whether a restore has announced that topics, queues and users may be missing. */
   get isMetadataUnknown(): boolean {
     return /^UNKNOWN some metadata changes/m.test(this.#report);

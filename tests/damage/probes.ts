@@ -104,7 +104,7 @@ export class Probes {
     written.push({ ...message, offset });
     return () =>
       assert.ok(
-        offset > previousOffset || this.#operator.areEndsUnknown,
+        offset > previousOffset || this.#operator.mayReuseOffsets(topic),
         `${topic} reused offset ${offset}`,
       );
   }
@@ -263,9 +263,13 @@ export class Probes {
         `${topic} delivered the ${message.state} offset ${message.offset}`,
       );
     }
-    const missing = written.filter((each) =>
-      isRequired(each) && !values.includes(each.value) && !this.#operator.isLost(topic, each)
-    );
+    // If a restore couldn't find a log's end and said so, the messages from the restored end on are
+    // an announced loss. The probe's own message was appended there.
+    const probe = written.find(({ value }) => value === LAST);
+    const endOffset = probe && this.#operator.mayReuseOffsets(topic) ? probe.offset : Infinity;
+    const missing = written.filter((each) => each === probe || each.offset < endOffset).filter((
+      each,
+    ) => isRequired(each) && !values.includes(each.value) && !this.#operator.isLost(topic, each));
     assert.ok(
       missing.length === 0,
       `${topic} silently lost offsets ${missing.map(({ offset }) => offset)}`,

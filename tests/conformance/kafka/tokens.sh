@@ -28,7 +28,8 @@ done
 
 if [ ${#drivers[@]} -gt 0 ]; then
   start=$SECONDS
-  timeout -k 5 800 deno run -q -A "$HERE/tokens/main.ts" "${drivers[@]}" >"$log.out" 2>"$log" ||
+  timeout -k 5 800 deno run -q -A --lock="$HERE/../../tools/deno.lock" "$HERE/tokens/main.ts" \
+    "${drivers[@]}" >"$log.out" 2>"$log" ||
     report FAIL scenario $((SECONDS - start)) "did not finish ($log)"
   while read -r verdict client detail; do
     case $verdict in
