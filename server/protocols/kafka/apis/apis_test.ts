@@ -57,7 +57,7 @@ Deno.test("Metadata auto-creates topics only if the client allows it", async () 
   }
 });
 
-Deno.test("DeleteTopics finds a topic by id, whether the name is null or empty", async () => {
+Deno.test("DeleteTopics finds a topic by id only if the name is null, as Kafka does", async () => {
   const client = new TestClient(new MemoryBroker());
   await client.ask("CreateTopics", 7, { topics: ["a", "b", "c"].map((name) => newTopic(name)) });
   const { topics: described } = await client.ask("Metadata", 12, { topics: null });
@@ -71,7 +71,10 @@ Deno.test("DeleteTopics finds a topic by id, whether the name is null or empty",
     ],
   });
   const errors = responses.map(({ errorCode, name }) => [name, nameOf(errorCode)]);
-  assert.deepEqual(errors, [["a", "NONE"], ["b", "NONE"], ["c", "INVALID_REQUEST"], ["c", "NONE"]]);
+  assert.deepEqual(errors, [["a", "NONE"], ["", "INVALID_REQUEST"], ["c", "INVALID_REQUEST"], [
+    "c",
+    "NONE",
+  ]]);
 });
 
 Deno.test("DeleteTopics resolves a name against current metadata, not the node's stale copy", async () => {

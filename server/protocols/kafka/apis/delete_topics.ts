@@ -42,13 +42,13 @@ export const DeleteTopics = api({
   const all = [...topics, ...byName];
   const mustBeUnique = uniqueAmong(
     // An entry with both a name and an id is invalid, and doesn't count as a duplicate.
-    all.filter((each) => !(each.name && hasId(each))),
+    all.filter((each) => each.name === null || !hasId(each)),
     ({ name, topicId }) => `topic ${hasId({ topicId }) ? topicId : name}`,
   );
   // Resolve the ids before any deletion, to find the topics that are also listed by name.
   const names = new Set(all.filter((each) => !hasId(each)).map(({ name }) => name));
   const ids = new Set(
-    all.filter((each) => hasId(each) && !each.name).map(({ topicId }) => topicId),
+    all.filter((each) => hasId(each) && each.name === null).map(({ topicId }) => topicId),
   );
   const known = names.size > 0 && ids.size > 0 ? broker.describeTopics() : [];
   const listedTwice = new Set(
@@ -61,8 +61,8 @@ export const DeleteTopics = api({
     ...await outcomeOf(async () => {
       const { name, topicId } = requested;
       const isById = hasId(requested);
-      if (isById && name) {
-        throw invalidRequest(`specify topic ${name} by name or id, not both`);
+      if (isById && name !== null) {
+        throw invalidRequest(`specify topic "${name}" by name or id, not both`);
       }
       if (!isById && name === null) throw invalidRequest("specify a topic name or id");
       mustBeUnique(requested);
