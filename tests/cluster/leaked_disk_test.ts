@@ -115,12 +115,13 @@ async function testLeak(folder: string, hasPassword: boolean): Promise<void> {
       return { cookie: response.headers.get("set-cookie")!.split(";")[0]! };
     };
     const identity = (): Identity => JSON.parse(Deno.readTextFileSync(`${dataDir}/node.json`));
+    await cli("topics create ticks");
     await cli(`users add alice --new-password-file ${passwordFile}`);
     const properties =
       `security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\nsasl.username=mirror\nsasl.password=${PASSWORD}`;
     await cli(`mirror start --from ${source.address} --config ${write("mirror", properties)}`);
     await cli("nodes rotate-secret");
-    await nextRestorePoint({ ...running, bucket });
+    await nextRestorePoint({ ...running, bucket }, () => cli("put ticks tick"));
 
     const { nodeKey, secret = "" } = identity();
     const ownerToken = readOwnerToken(dataDir);

@@ -99,11 +99,16 @@ export async function assertRefused(
 
 /**
  * Waits for a complete restore point that started after this call, and returns its time for `--at`.
+ * An idle cluster writes none. Without a running load, pass `write`, which is called repeatedly.
  */
-export async function nextRestorePoint({ bucket: store }: UpgradedCluster): Promise<string> {
+export async function nextRestorePoint(
+  { bucket: store }: UpgradedCluster,
+  write?: () => Promise<void>,
+): Promise<string> {
   const afterMs = Date.now();
   let timeMs = 0;
   await until("the backup has a new restore point", async () => {
+    await write?.();
     await pause(200);
     const backup = await Backup.open({ store, clock: new RealClock(), crc32c });
     const newest = backup.restorePoints.at(-1)!;
