@@ -80,6 +80,13 @@ export interface SearchOptions {
   isThorough?: boolean;
 }
 
+interface SearchScope {
+  /** Whether to search without the specification. */
+  isOutside: boolean;
+  /** Omits the seeds before this one. */
+  fromSeed?: number | undefined;
+}
+
 /**
  * A copy of the repository, in which bugs are planted one at a time. Deno caches compiled modules
  * by their path, so each search after the first compiles only the edited files.
@@ -113,19 +120,21 @@ export class RepositoryCopy implements AsyncDisposable {
     const bug = PLANTED_BUGS[name];
     if (!bug) throw new Error(`There is no bug ${name}: ${Object.keys(PLANTED_BUGS).join(", ")}`);
     const edited = { to: this.#copy, paths: [...bug.edits, ASSERT].map(({ file }) => file) };
-    const searchWith = async (edit: Edit, isOutside: boolean) => {
+    const searchWith = async (edit: Edit, scope: SearchScope) => {
       copySource(this.#root, { ...edited, edits: [...bug.edits, edit] });
-      const result = await search(name, this.#copy, { ...options, isOutside });
+      const result = await search(name, this.#copy, { ...options, ...scope });
       requireWorkingProgram(result);
       return result;
     };
     try {
-      const first = await searchWith(ASSERT_EDITS.printed, false);
+      const first = await searchWith(ASSERT_EDITS.printed, { isOutside: false });
       const assertion = firstAssertionIn(first);
       const isOutside = first.inside !== null &&
         (needsOutside(bug, options) || options.seedsMax !== undefined);
       if (bug.needsAssertion || (assertion === null && !isOutside)) return { ...first, assertion };
-      return { ...await searchWith(ASSERT_EDITS.disabled, isOutside), assertion };
+      // The earlier seeds have passed with all checks, so they would also pass with fewer.
+      const fromSeed = (first.inside ?? first.outside)?.seed;
+      return { ...await searchWith(ASSERT_EDITS.disabled, { isOutside, fromSeed }), assertion };
     } finally {
       copySource(this.#root, edited);
     }
@@ -174,13 +183,16 @@ function needsOutside({ outside }: PlantedBug, { isThorough }: SearchOptions): b
 async function search(
   name: string,
   copy: string,
-  { isOutside, ...options }: SearchOptions & { isOutside: boolean },
+  { fromSeed, isOutside, ...options }: SearchOptions & SearchScope,
 ): Promise<SearchResult> {
   const bug = PLANTED_BUGS[name]!;
   const seedsMax = options.seedsMax ?? bug.seedsMax ?? SEEDS_MAX;
   if (bug.test !== undefined) return await findByTest(name, copy, bug.test);
+  const firstSeed = bug.firstSeed ?? (bug.scenario === "raft" ? 0 : 1);
+  const lastSeed = firstSeed + seedsMax - 1;
+  const from = fromSeed ?? firstSeed;
   if (bug.scenario !== null && Object.hasOwn(PARTS, bug.scenario)) {
-    const program = PARTS[bug.scenario as keyof typeof PARTS](seedsMax, bug.firstSeed);
+    const program = PARTS[bug.scenario as keyof typeof PARTS](from, lastSeed - from + 1);
     return await findInPart(name, copy, program);
   }
   if (bug.scenario === "failovers") {
@@ -188,7 +200,7 @@ async function search(
     return await findInPart(name, copy, program);
   }
   const args = ["run", "-A", V8_FLAGS, "tests/sim/main.ts", "--until-failure"];
-  args.push("--seeds", `1..${seedsMax}`);
+  args.push("--seeds", `${from}..${lastSeed}`);
   if (isOutside) args.push("--outside");
   if (bug.scenario) args.push("--scenario", bug.scenario);
   const command = new Deno.Command(Deno.execPath(), { args, cwd: copy });
@@ -203,19 +215,21 @@ async function search(
   return { name, inside, outside, isFound, report };
 }
 
-/** The command lines of the component simulations, for a given number of seeds. */
+/** The command lines of the component simulations, for `count` seeds that start at `from`. */
 const PARTS = {
-  store: (seeds: number) => ["tests/sim/storage/main.ts", "1", `${seeds}`, "--failing-disk"],
-  reserve: (seeds: number) => [
-    ...["tests/sim/storage/main.ts", "1", `${seeds}`],
-    ...["--full-disk", "--refused-changes", "--reserve", "--until-failure"],
-  ],
+  store: (from: number, count: number) => storeProgram(from, count).concat("--failing-disk"),
+  reserve: (from: number, count: number) =>
+    storeProgram(from, count).concat("--full-disk", "--refused-changes", "--reserve"),
   raft: (
-    seeds: number,
-    first = 0,
-  ) => ["tests/sim/raft/main.ts", `--from=${first}`, `--seeds=${seeds}`],
-  gaps: (seeds: number) => ["tests/sim/compaction/gaps.ts", "1", `${seeds}`],
+    from: number,
+    count: number,
+  ) => ["tests/sim/raft/main.ts", `--from=${from}`, `--seeds=${count}`],
+  gaps: (from: number, count: number) => ["tests/sim/compaction/gaps.ts", `${from}`, `${count}`],
 };
+
+function storeProgram(from: number, count: number): string[] {
+  return ["tests/sim/storage/main.ts", `${from}`, `${count}`, "--until-failure"];
+}
 
 async function findInPart(
   name: string,

@@ -62,7 +62,7 @@ export interface PlantedBug {
    * simulations need another limit.
    */
   readonly seedsMax?: number;
-  /** For `raft`: the first seed of the search. */
+  /** The first seed of the search. It doesn't apply to `failovers` or to a `test`. */
   readonly firstSeed?: number;
   /**
    * Whether the search must also detect the bug without the specification, using only client
