@@ -108,7 +108,9 @@ export function describeError(error: unknown, options: { withStack: boolean }): 
 function textOf(error: unknown, options: { withStack: boolean }): string {
   if (!(error instanceof Error)) return `internal error: ${String(error)}`;
   const line = error.message.replace(/\s*[\r\n]+\s*/g, " ").replaceAll(LOGIN_NEEDED, LOGIN_HINT)
-    .replace(/client\.createTopic\("(.+?)"\)/, '"walrus cli topics create $1"');
+    .replace(/client\.createTopic\("(.+?)"\)/, '"walrus cli topics create $1"')
+    // With `--data-dir`, the client knows only the placeholder `OWNER_SOCKET_ADDRESS`.
+    .replaceAll(/\blocalhost:0\b/g, "owner.sock");
   if (error instanceof FailureWithStepsError) return [line, ...error.steps].join("\n");
   const isUserError = USER_ERRORS.some((type) => error instanceof type) ||
     USER_ERROR_NAMES.has(error.name);
