@@ -94,6 +94,8 @@ export class NightlyRun {
     const coverage = [...searches.map(({ coverage }) => coverage), ...coverageIn(ROOT + logs)];
     const notes = [...judgment.notes, ...coverage];
     if (effort !== 1) notes.push(`effort ${effort}`);
+    const form = Deno.env.get("EXECUTABLE_FORM");
+    if (form) notes.push(`${form} form`);
     // A shortened run can find a fault, but doesn't replace the whole part.
     const isShortened = effort < 1 && judgment.outcome === "passed";
     return { outcome: isShortened ? "not run" : judgment.outcome, notes };
