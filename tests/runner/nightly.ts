@@ -5,6 +5,7 @@
  * @module
  */
 
+import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { missingPrerequisite } from "../../spec/run_spec.ts";
 import { whyNotInstalled } from "../helpers/world/skippable.ts";
@@ -62,8 +63,6 @@ const MIXED_BUILDS = "tests/sim/operations/mixed_builds_test.ts";
 /** `nightly_run.ts` omits these steps if an earlier part has built the same source. */
 const COMPILE = taskStep("compile", "exit code");
 const RELEASE = taskStep("release", "exit code");
-/** The programs that build and run the clients of `tests/soak/day/`. */
-const CLIENT_PROGRAMS = ["go", "java", "kcat", "mvn", "node", "python3"];
 const CONTAINER_PROGRAMS = ["buildah", "crun", "mmdebstrap", "umoci"];
 
 /** All parts, by name. */
@@ -247,19 +246,19 @@ export const PARTS: Readonly<Record<string, Part>> = {
   day: {
     summary: "all Kafka clients with default settings, through upgrades and other planned work",
     estimatedMinutes: 15,
-    whyNot: () => whyNotInstalled(...CLIENT_PROGRAMS),
+    whyNot: whyNoClients,
     phases: () => [oneByOne(programStep("tests/soak/day/main.ts"))],
   },
   "day-bugs": {
     summary: "three planted bugs that the ordinary day must detect",
     estimatedMinutes: 9,
-    whyNot: () => whyNotInstalled(...CLIENT_PROGRAMS),
+    whyNot: whyNoClients,
     phases: () => [oneByOne(programStep("tests/soak/day/planted.ts"))],
   },
   accidents: {
     summary: "Kafka's clients and the packed client, through kills, outages and full disks",
     estimatedMinutes: 16,
-    whyNot: () => whyNotRoot() ?? whyNotInstalled(...CLIENT_PROGRAMS),
+    whyNot: () => whyNotRoot() ?? whyNoClients(),
     phases: () => [oneByOne(
       programStep("tests/soak/accidents/main.ts"),
       programStep("tests/soak/survival/main.ts"),
@@ -284,7 +283,9 @@ export const PARTS: Readonly<Record<string, Part>> = {
   "kafka-differential": {
     summary: "a search of requests to which Kafka and Walrus respond differently",
     estimatedMinutes: 9,
-    whyNot: () => whyNotInstalled("java", "mvn"),
+    whyNot: () =>
+      whyNotInstalled("java", "mvn") ??
+        whySetupFails(". tests/conformance/kafka/lib.sh && kafka_server_jars"),
     phases: (effort) => [
       oneByOne(taskStep(`test:differential --seconds=${480 * effort}`, "exit code")),
     ],
@@ -339,6 +340,18 @@ function seededTests(file: string): Search["stepOf"] {
 
 function whyNotRoot(): string | null {
   return Deno.uid() === 0 ? null : "it needs root";
+}
+
+/** The clients are those of `tests/soak/day/`. */
+function whyNoClients(): string | null {
+  return whyNotInstalled("go", "java", "kcat", "mvn", "node", "python3") ??
+    whySetupFails("bash tests/soak/day/install.sh");
+}
+
+/** Downloads other people's programs before a part starts. A failure is no fault of Walrus. */
+function whySetupFails(command: string): string | null {
+  const { status } = spawnSync("bash", ["-c", command], { cwd: ROOT, stdio: "ignore" });
+  return status === 0 ? null : `\`${command}\` failed`;
 }
 
 function allCrashesStep(scenario: string): Step {
