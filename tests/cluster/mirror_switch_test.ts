@@ -69,7 +69,7 @@ Deno.test("A Flink job continues from its savepoint", () =>
     const { kafka, onKafka, walrus: { cluster } } = site;
     const run = async (side: Side, { args, records }: { args: string[]; records: number }) => {
       await using job = startJava("FlinkCounter", side.addresses, folder, ...args);
-      await until("Flink has read its input", () => job.lines.length >= records);
+      await until("Flink has counted its input", () => job.lines.length >= records);
       await Deno.writeTextFile(`${folder}/stop`, "");
       await job.finish();
       await untilCounted(site, side);

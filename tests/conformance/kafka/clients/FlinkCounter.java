@@ -18,6 +18,8 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 
 public class FlinkCounter implements KafkaRecordDeserializationSchema<Tuple2<String, Long>> {
   public static void main(String[] args) throws Exception {
+    // Flink's threads would keep the process alive.
+    Thread.currentThread().setUncaughtExceptionHandler((thread, error) -> fail(error));
     var settings = new Configuration();
     settings.setString("restart-strategy.type", "none");
     settings.setString("pekko.ask.timeout", "2 min");
@@ -29,26 +31,31 @@ public class FlinkCounter implements KafkaRecordDeserializationSchema<Tuple2<Str
     var sink = KafkaSink.<Tuple2<String, Long>>builder().setBootstrapServers(args[0])
         .setDeliveryGuarantee(DeliveryGuarantee.EXACTLY_ONCE).setTransactionalIdPrefix("counter")
         .setProperty("transaction.timeout.ms", "600000")
-        .setRecordSerializer((count, context, time) -> new ProducerRecord<>("counts", count.f0.getBytes(), ("" + count.f1).getBytes()))
+        .setRecordSerializer((count, context, time) -> {
+          // The sink prints the progress, because Flink refuses a savepoint until the sink has started.
+          System.out.println("counted");
+          return new ProducerRecord<>("counts", count.f0.getBytes(), ("" + count.f1).getBytes());
+        })
         .build();
     var flink = StreamExecutionEnvironment.createLocalEnvironment(1, settings).enableCheckpointing(Integer.MAX_VALUE);
     flink.fromSource(source, WatermarkStrategy.noWatermarks(), "input").uid("source")
         .keyBy(count -> count.f0, Types.STRING).sum(1).uid("sum").sinkTo(sink).uid(args[2]);
     var job = flink.executeAsync();
-    job.getJobExecutionResult().exceptionally(error -> {
-      error.printStackTrace();
-      Runtime.getRuntime().halt(1);
-      return null;
-    });
+    job.getJobExecutionResult().exceptionally(FlinkCounter::fail);
     while (!Files.deleteIfExists(Path.of(args[1], "stop"))) Thread.sleep(100);
     // No periodic checkpoint is due, so the savepoint has a transaction, as that of a busy job does.
     System.out.println(job.stopWithSavepoint(false, "file://" + args[1], SavepointFormatType.CANONICAL).get());
     System.exit(0);
   }
 
+  static <T> T fail(Throwable error) {
+    error.printStackTrace();
+    Runtime.getRuntime().halt(1);
+    return null;
+  }
+
   public void deserialize(ConsumerRecord<byte[], byte[]> record, Collector<Tuple2<String, Long>> out) {
     out.collect(Tuple2.of(new String(record.key(), record.key().length - 1, 1), 1L));
-    System.out.println("read");
   }
 
   public TypeInformation<Tuple2<String, Long>> getProducedType() {
