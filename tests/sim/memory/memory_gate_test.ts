@@ -118,6 +118,18 @@ Deno.test("A large queue message stays leased if the attempt to return it is rej
   await small.finish();
 });
 
+Deno.test("An HTTP request waits for memory for its state before its route runs", async () => {
+  const small = await SmallNode.start(1000);
+  const pool = small.node.inspect().memory.pool("requestState");
+  const others = pool.charge(pool.capacityBytes, { owner: "others" });
+  const response = sendHttp(small, { line: "GET /v1/topics/busy" });
+  await small.clock.runFor(1000);
+  assert.equal(pool.waiting, 1);
+  others.release();
+  assert.equal((await small.clock.settle(response)).status, 200);
+  await small.finish();
+});
+
 Deno.test("Idle event streams do not delay other requests", async () => {
   const small = await SmallNode.start(1000);
   const { clock } = small;

@@ -25,7 +25,7 @@ function tested(rule: string, [file, filter]: [string, string], edit: Edit): Pla
 export const PLANTED_MEMORY_BUGS: Readonly<Record<string, PlantedBug>> = {
   routesNotAdmitted: tested(
     "Y1: every request passes the memory gate",
-    [ADMISSION_TEST, "loses no delivery attempt"],
+    [ADMISSION_TEST, "before its route runs"],
     {
       file: "server/protocols/http/app.ts",
       from: "if (rejection === null && isServed) await admitMemory(context);",
