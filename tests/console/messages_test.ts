@@ -279,6 +279,29 @@ async function useMessages(
     );
   });
 
+  await step("reports messages that were deleted while the live view was hidden", async () => {
+    const previousUrl = page.url();
+    await client.register("expiring");
+    await client.put("expiring", "seen");
+    await open("expiring?live=1");
+    await row("seen").waitFor();
+    const hide = (isHidden: boolean) =>
+      page.evaluate(async (value) => {
+        Object.defineProperty(document, "hidden", { configurable: true, value });
+        document.dispatchEvent(new Event("visibilitychange"));
+        // The effect that closes the stream runs after the next frame.
+        for (let i = 0; i < 3; i++) await new Promise(requestAnimationFrame);
+      }, isHidden);
+    await hide(true);
+    for (const value of ["a", "b", "c", "kept"]) await client.put("expiring", value);
+    await client.http("POST /v1/topics/expiring/trim", { offset: 4 });
+    await hide(false);
+    await row("kept").waitFor();
+    await page.getByText("3 messages deleted before loading (partition/offset 0/1–3)").waitFor();
+    // The next step continues on that page.
+    await page.goto(previousUrl);
+  });
+
   await step("copies commands that log in and quote a hostile message", async () => {
     await usersBy(client).setPassword("carol", PASSWORD);
     await usersBy(client).grant(
@@ -320,26 +343,6 @@ async function useMessages(
     await logIn();
     await button("Share").click();
     assert.equal(await copy("Link"), page.url());
-  });
-
-  await step("reports messages that were deleted while the live view was hidden", async () => {
-    await client.register("expiring");
-    await client.put("expiring", "seen");
-    await open("expiring?live=1");
-    await row("seen").waitFor();
-    const hide = (isHidden: boolean) =>
-      page.evaluate(async (value) => {
-        Object.defineProperty(document, "hidden", { configurable: true, value });
-        document.dispatchEvent(new Event("visibilitychange"));
-        // The effect that closes the stream runs after the next frame.
-        for (let i = 0; i < 3; i++) await new Promise(requestAnimationFrame);
-      }, isHidden);
-    await hide(true);
-    for (const value of ["a", "b", "c", "kept"]) await client.put("expiring", value);
-    await client.http("POST /v1/topics/expiring/trim", { offset: 4 });
-    await hide(false);
-    await row("kept").waitFor();
-    await page.getByText("3 messages deleted before loading (partition/offset 0/1–3)").waitFor();
   });
 
   assert.deepEqual(browser.problems, []);
