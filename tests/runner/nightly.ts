@@ -251,7 +251,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   "day-bugs": {
     summary: "three planted bugs that the ordinary day must detect",
-    estimatedMinutes: 9,
+    estimatedMinutes: 11,
     whyNot: whyNoClients,
     phases: () => [oneByOne(programStep("tests/soak/day/planted.ts"))],
   },

@@ -9,7 +9,6 @@
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { print } from "../../../world/real/mod.ts";
-import { pause } from "../../cluster/mod.ts";
 import { DAY_BUGS, detectionsOf } from "./bugs.ts";
 import { buildWorkingTree } from "./executables.ts";
 import { Findings } from "./findings.ts";
@@ -21,8 +20,6 @@ import { runShortDay, SHORT_PHASES, type ShortPhase } from "./walrus_day.ts";
 const CLIENTS = ["platformatic", "franz-go"] as const;
 /** Determines the age of the segments. */
 const DURATION_MS = 180_000;
-/** The days of one phase overlap, but simultaneous starts would stall the nodes on a small host. */
-const STAGGER_MS = 15_000;
 const NAMES = [...Object.keys(DAY_BUGS), "control"];
 
 const { positionals, values } = parseArgs({
@@ -33,18 +30,14 @@ assert.ok(positionals.every((name) => NAMES.includes(name)), `The names are ${NA
 await installClients();
 const builds = await Deno.makeTempDir({ prefix: "walrus-day-builds-" });
 try {
-  const days = await Promise.all(
-    (positionals.length > 0 ? positionals : NAMES).map(async (name) => (
-      { name, executable: await buildWorkingTree(`${builds}/${name}`, DAY_BUGS[name]?.edits) }
-    )),
-  );
   const interrupted = interruption();
-  for (const phase of SHORT_PHASES) {
-    const own = days.filter(({ name }) => (DAY_BUGS[name]?.phase ?? phase) === phase);
-    await Promise.all(own.map(async ({ executable, name }, i) => {
-      await pause(i * STAGGER_MS);
+  // One day at a time: three clusters on two cores starve each other, and the control then fails.
+  for (const name of positionals.length > 0 ? positionals : NAMES) {
+    const bug = DAY_BUGS[name];
+    const executable = await buildWorkingTree(`${builds}/${name}`, bug?.edits);
+    for (const phase of bug ? [bug.phase] : SHORT_PHASES) {
       await runDay(name, { executable, interrupted, phase });
-    }));
+    }
   }
 } finally {
   await Deno.remove(builds, { recursive: true });
