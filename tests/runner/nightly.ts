@@ -202,7 +202,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   executable: {
     summary: "the executable, the demo and the benchmark tool",
-    estimatedMinutes: 6,
+    estimatedMinutes: 4,
     phases: () => [oneByOne(
       ...EXECUTABLE_STEPS,
       demoStep("demo", {}),
