@@ -1,6 +1,7 @@
 /** Runs the SQLite sink of the guide, with failing inserts, kills, two members and a producer. */
 
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
 import { DatabaseSync } from "node:sqlite";
 import { WalrusClient } from "../../client/mod.ts";
 import { ROOT } from "../../packaging/tools.ts";
@@ -8,7 +9,7 @@ import type { GroupDetails } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { filesIn, realLogFiles } from "../helpers/real_logs.ts";
 import { inFolder } from "../helpers/world/mod.ts";
-import { blocksIn, Project } from "../npm/project.ts";
+import { blocksIn, Project, Started } from "../npm/project.ts";
 import { until, withCluster } from "./mod.ts";
 
 const SINK = blocksIn("docs/guides/batches.md").find(({ detail }) => detail === "sink.js")!.text;
@@ -26,8 +27,11 @@ async function countLost(program: string, { addresses, folder }: Record<string, 
   project.write("sink.js", program);
   const imports = { "@walrus/walrus/client": `${ROOT}client/mod.ts` };
   project.write("deno.json", JSON.stringify({ imports }));
+  const env = { ...Deno.env.toObject(), WALRUS_ADDR: addresses };
+  const options = { cwd: folder, env, detached: true };
+  // `project.start()` would need Bash, and `test:cluster` needs only Deno.
   const start = () =>
-    resources.use(project.start(`env WALRUS_ADDR=${addresses} ${Deno.execPath()} run -A sink.js`));
+    resources.use(new Started(spawn(Deno.execPath(), ["run", "-A", "sink.js"], options)));
   const sent = new Set<string>();
   const produce = async (count: number) => {
     const lines = Array.from({ length: count }, (_, i) => LINES[(sent.size + i) % LINES.length]!);
