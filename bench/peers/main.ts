@@ -7,8 +7,10 @@
  */
 
 import { parseArgs } from "node:util";
+import { VERSION } from "../../cli/common/version.ts";
 import { print } from "../../world/real/mod.ts";
 import { publish, workloadsOf, workloadsTable } from "../published.ts";
+import { summary } from "./comparison.ts";
 import { goalsReport, rowReport } from "./report.ts";
 import type { Row, Timing } from "./row.ts";
 import { get, latency, partitionsOn, put } from "./rows/appends.ts";
@@ -16,7 +18,7 @@ import { everyday, replay, SHAPE, VALUES, withLightClient } from "./rows/everyda
 import { consumer, load, producer } from "./rows/kafka.ts";
 import { sharesBy } from "./rows/queues.ts";
 import { smallTransactions, transactions } from "./rows/transactions.ts";
-import { measureRow, type Peer, type Results } from "./turns.ts";
+import { DISK_RATE, measureRow, type Peer, type Results } from "./turns.ts";
 import { KafkaProtocol } from "./wire/kafka_protocol.ts";
 import { RedisProtocol } from "./wire/redis_protocol.ts";
 import { type Deployment, kafka, redis, walrus } from "./wire/servers.ts";
@@ -214,9 +216,11 @@ async function compareAll(): Promise<void> {
   if (all.length > 1) {
     print(`\n## Goals, after ${Math.round(performance.now() / 1000)} s\n\n${goalsReport(all)}`);
   }
+  const diskRates = all.flatMap(([, , { noise }]) => noise.get(DISK_RATE) ?? []);
+  const host = `${cores} cores, a disk that writes ${summary(diskRates)} MB/s`;
   const workloads = workloadsOf(
     new Map(all.map(([name, , results]) => [name, results])),
-    `Walrus ${commit.trim()}, ${day}, ${cores} cores`,
+    `Walrus ${VERSION} (${commit.trim()}), ${day}, ${host}`,
   );
   if (workloads.length > 0) print(`\n## Summary\n\n${workloadsTable(workloads)}`);
   if (!values.record) return;

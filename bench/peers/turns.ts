@@ -5,6 +5,7 @@
  * @module
  */
 
+import { randomBytes } from "node:crypto";
 import { pause } from "../../tests/cluster/mod.ts";
 import { machineTicks, otherProcessesTicks } from "../../tests/process_usage.ts";
 import { mountDisk } from "../disks/volume.ts";
@@ -27,6 +28,11 @@ const DISK_BYTES_MAX = 60e9;
 const WARM_UP_TURN_SECONDS_MAX = 5;
 const PROBE_SYNCS = 25;
 const PROBE_BYTES = 4096;
+const RATE_PROBE_WRITES = 32;
+const RATE_PROBE_WRITE_BYTES = 4 << 20;
+
+/** The key in {@link Results.noise} of the write rate of the host's disk. */
+export const DISK_RATE = "disk's write rate, MB/s";
 
 /** A server with its settings and its protocol. */
 export interface Peer {
@@ -96,6 +102,7 @@ export async function measureRow(
     const outside = 1 - inTurnsUs / (usOf(servers) - beforeUs);
     add(results.noise, "server CPU outside of turns, %", 100 * outside);
     add(results.noise, "write and fsync, ms", probeDiskMs(turns[0]!.dir));
+    add(results.noise, DISK_RATE, probeDiskRate(plan.dir));
   }
   for (const turn of turns) await row.finish?.(measured(turn, plan.rounds));
   return results;
@@ -208,9 +215,7 @@ async function untilQuiet(servers: readonly Server[], dir: string): Promise<void
 
 /** Measures the current sync latency of the idle disk. */
 function probeDiskMs(dir: string): number {
-  const path = Deno.makeTempFileSync({ dir });
-  using file = Deno.openSync(path, { write: true });
-  Deno.removeSync(path);
+  using file = openUnlinkedFile(dir);
   return median(Array.from({ length: PROBE_SYNCS }, () => {
     const startMs = performance.now();
     file.seekSync(0, Deno.SeekMode.Start);
@@ -218,6 +223,28 @@ function probeDiskMs(dir: string): number {
     file.syncDataSync();
     return performance.now() - startMs;
   }));
+}
+
+/**
+ * Measures the idle disk's rate for sequential writes and a final sync, in MB/s. It varies from day
+ * to day on a shared host, and the ratio to a server that doesn't sync varies with it.
+ */
+function probeDiskRate(dir: string): number {
+  using file = openUnlinkedFile(dir);
+  // A virtual disk may skip zeros.
+  const data = randomBytes(RATE_PROBE_WRITE_BYTES);
+  const startMs = performance.now();
+  let bytes = 0;
+  for (let i = 0; i < RATE_PROBE_WRITES; i++) bytes += file.writeSync(data);
+  file.syncDataSync();
+  return bytes / (performance.now() - startMs) / 1000;
+}
+
+function openUnlinkedFile(dir: string): Deno.FsFile {
+  const path = Deno.makeTempFileSync({ dir });
+  const file = Deno.openSync(path, { write: true });
+  Deno.removeSync(path);
+  return file;
 }
 
 function usOf(servers: readonly Server[]): number {
