@@ -234,6 +234,11 @@ export class Machine {
     this.#clock?.setRate(this.#usualRate * factor);
   }
 
+  /** The time that {@link setClockRate} has cost the process's clock, in milliseconds. */
+  get clockLostMs(): number {
+    return this.#clock?.lostMs ?? 0;
+  }
+
   /** Kills the process (SIGKILL). The page cache survives. */
   kill(): void {
     this.#end("killed");

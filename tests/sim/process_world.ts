@@ -121,6 +121,7 @@ export class ProcessClock implements Clock {
   scheduler: Scheduler = new Scheduler(this);
   readonly #base: SimClock;
   readonly #gate: Gate;
+  readonly #usual: { rate: number; startMs: number };
   #rate: number;
   /** The time of the last rate change, by this clock and in simulated time. */
   #changed: { ownMs: number; baseMs: number };
@@ -135,7 +136,16 @@ export class ProcessClock implements Clock {
     this.#base = base;
     this.#gate = gate;
     this.#rate = rate;
+    this.#usual = { rate, startMs: base.nowMs() };
     this.#changed = { ownMs: 0, baseMs: base.nowMs() };
+  }
+
+  /** The time that changes of the rate have cost this clock, in milliseconds. */
+  get lostMs(): number {
+    const { ownMs, baseMs } = this.#changed;
+    const { rate, startMs } = this.#usual;
+    const nowMs = this.#base.nowMs();
+    return (nowMs - startMs) * rate - ownMs - (nowMs - baseMs) * this.#rate;
   }
 
   /** Changes the clock's rate, including for pending timers. */

@@ -34,6 +34,8 @@ const WORKERS = 5;
 const ATTEMPTS = 3;
 const RESPONSE_MS_MAX = 2500;
 const PAUSE_MS = 100;
+/** The most clock skew that a leader adds to the delay of a release. */
+const COVERED_SKEW_MS = 1000;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
@@ -251,12 +253,24 @@ export class QueueLoad {
     }
     if (plan === "release") {
       const delayMs = random.pick([0, 300, 3000]);
-      const dueMs = earliestEnd(clock.nowMs(), delayMs);
+      const endMs = earliestEnd(clock.nowMs(), delayMs);
+      const skewBeforeMs = this.#uncoveredSkewMs();
       if (!await say("release", delayMs) || attempt >= ATTEMPTS) return;
+      const dueMs = endMs - Math.max(skewBeforeMs, this.#uncoveredSkewMs());
       return history.wasReleased(delivery, { sinceMs: clock.nowMs(), dueMs });
     }
     history.accepting(delivery);
     if (await say("accept")) history.wasAccepted(delivery, clock.nowMs());
+  }
+
+  /**
+   * The time by which a release's delay may end early (docs/reference/queues.md#delivery-time). A
+   * node whose monotonic clock has lost time takes its peers' clocks to be that far behind, until
+   * it samples them again.
+   */
+  #uncoveredSkewMs(): number {
+    const lostMs = Math.max(...this.#deps.machines.map(({ clockLostMs }) => clockLostMs));
+    return Math.max(0, lostMs - COVERED_SKEW_MS);
   }
 
   /** Waits after the faults until all messages are acknowledged. Returns the violations. */
