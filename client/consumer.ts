@@ -5,6 +5,7 @@
  * @module
  */
 
+import { apiPath } from "./api_path.ts";
 import { AbortLinks } from "./abort_links.ts";
 import { PartitionLostError, ServerError, UnavailableError } from "./errors.ts";
 import type { HttpResponse } from "./http_connection.ts";
@@ -184,14 +185,12 @@ export class Consumer {
 
   async commit(group: string, body: OffsetCommit): Promise<void> {
     this.closed.throwIfAborted();
-    const sent = this.#transport.send(`POST /v1/groups/${encodeURIComponent(group)}/offsets`, {
-      body,
-    });
+    const sent = this.#transport.send(`POST ${apiPath(["groups", group, "offsets"])}`, { body });
     await (body.member === undefined ? sent : sent.catch(rethrowFenced));
   }
 
   async heartbeat(group: string, body: Heartbeat, options: HttpOptions): Promise<Assignment> {
-    const request = `POST /v1/groups/${encodeURIComponent(group)}/heartbeat` as const;
+    const request = `POST ${apiPath(["groups", group, "heartbeat"])}` as const;
     try {
       return await this.#transport.send(request, { ...options, body, isIdempotent: true });
     } catch (error) {

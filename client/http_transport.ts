@@ -6,6 +6,7 @@
  * @module
  */
 
+import { explainEncodingError } from "./api_path.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { formatAddress, type Network } from "../world/network.ts";
@@ -58,6 +59,7 @@ const PROXY_WAIT_MS_MAX = 45_000;
 const TOKEN_WAIT_MS_MIN = 500;
 const DECODER = new TextDecoder();
 const WAIT_MS = /(?<=[?&]waitMs=)\d{1,6}(?=&|$)/;
+const DOT_SEGMENT = /^[^?]*\/\.\.?([/?]|$)/;
 
 /**
  * Method and path, such as `GET /v1/topics?limit=10`.
@@ -421,7 +423,8 @@ function outcomeOf(
     return { kind: "unavailable", reason: detail ?? `unavailable: ${summary}` };
   }
   if (detail !== undefined) {
-    return { kind: "failed", error: errorOfProblem({ code, detail, status }) };
+    const problem = { code, detail: explainEncodingError(detail), status };
+    return { kind: "failed", error: errorOfProblem(problem) };
   }
   // A node always sends problem details, so this response comes from a proxy.
   if (LOST_RESPONSE_STATUSES.includes(status)) return { kind: "lost", reason: `${summary}.` };
@@ -488,6 +491,11 @@ function encodeRequest(
     throw new InvalidRequestError(
       `${JSON.stringify(request)} has a line break in its path or in a header: percent-encode it.`,
     );
+  }
+  // ⛔ A proxy would resolve the dots, and choose another route. `apiPath()` never returns them,
+  // but they also match the pattern of a topic's name.
+  if (DOT_SEGMENT.test(request)) {
+    throw new InvalidRequestError(`${request} has the segment . or .., which names no object.`);
   }
   return Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`), content]);
 }

@@ -235,7 +235,7 @@ export class Queue implements AsyncIterable<Job> {
    */
   async alterRetry(retry: RetrySettings): Promise<void> {
     QUEUE.alterRetry.validate(arguments);
-    await this.#deps.http(`PUT ${this.#requests.path}`, { settings: settingsOf(retry) });
+    await this.#deps.http(`PUT ${this.#requests.path()}`, { settings: settingsOf(retry) });
   }
 
   /**
@@ -246,7 +246,8 @@ export class Queue implements AsyncIterable<Job> {
    */
   async purge(): Promise<number> {
     QUEUE.purge.validate(arguments);
-    return (await this.#deps.http<{ purged: number }>(`POST ${this.#requests.path}/purge`)).purged;
+    const path = this.#requests.path(["purge"]);
+    return (await this.#deps.http<{ purged: number }>(`POST ${path}`)).purged;
   }
 
   /**
@@ -263,7 +264,7 @@ export class Queue implements AsyncIterable<Job> {
       : typeof to === "number"
       ? { offset: to }
       : { to };
-    const request = `POST ${this.#requests.path}/seek` as const;
+    const request = `POST ${this.#requests.path(["seek"])}` as const;
     return (await this.#deps.http<{ changes: SeekChange[] }>(request, { ...options, ...position }))
       .changes;
   }
@@ -282,13 +283,13 @@ export class Queue implements AsyncIterable<Job> {
     const { clock } = this.#deps;
     const endMs = clock.nowMs() + (options.waitMs ?? 0);
     while (clock.nowMs() < endMs && !await this.#hasDeadLetters()) await sleep(clock, RETRY_MS);
-    for (let query = "";;) {
+    for (let after: number | undefined;;) {
       const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#deps.http(
-        `GET ${this.#requests.path}/dead-letters${query}`,
+        `GET ${this.#requests.path(["dead-letters"], { after })}`,
       );
       yield* page.deadLetters;
       if (page.next === null) return;
-      query = `?after=${page.next}`;
+      after = page.next;
     }
   }
 
@@ -299,8 +300,8 @@ export class Queue implements AsyncIterable<Job> {
    */
   async redrive(deadLetter: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
     QUEUE.redrive.validate(arguments);
-    const { deadLetterOffset } = deadLetter;
-    await this.#deps.http(`POST ${this.#requests.path}/dead-letters/${deadLetterOffset}/redrive`);
+    const path = this.#requests.path(["dead-letters", deadLetter.deadLetterOffset, "redrive"]);
+    await this.#deps.http(`POST ${path}`);
   }
 
   /**
@@ -310,9 +311,8 @@ export class Queue implements AsyncIterable<Job> {
    */
   async discard(deadLetter: Pick<DeadLetter, "deadLetterOffset">): Promise<void> {
     QUEUE.discard.validate(arguments);
-    await this.#deps.http(
-      `POST ${this.#requests.path}/dead-letters/${deadLetter.deadLetterOffset}/discard`,
-    );
+    const path = this.#requests.path(["dead-letters", deadLetter.deadLetterOffset, "discard"]);
+    await this.#deps.http(`POST ${path}`);
   }
 
   /**
@@ -320,15 +320,14 @@ export class Queue implements AsyncIterable<Job> {
    *
    * @throws {ServerError} as for {@link purge}.
    */
-  redriveAll(): Promise<RedriveResult> {
-    const typeError = QUEUE.redriveAll.errorOf(arguments);
-    if (typeError !== null) return Promise.reject(typeError);
-    return this.#deps.http(`POST ${this.#requests.path}/redrive`);
+  async redriveAll(): Promise<RedriveResult> {
+    QUEUE.redriveAll.validate(arguments);
+    return await this.#deps.http(`POST ${this.#requests.path(["redrive"])}`);
   }
 
   async #hasDeadLetters(): Promise<boolean> {
     try {
-      return (await this.#deps.http<{ deadLetters: number }>(`GET ${this.#requests.path}`))
+      return (await this.#deps.http<{ deadLetters: number }>(`GET ${this.#requests.path()}`))
         .deadLetters > 0;
     } catch (error) {
       if (error instanceof ServerError && ["unknownQueue", "unknownTopic"].includes(error.code!)) {

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { apiPath, type Query } from "./api_path.ts";
 import type { HttpTransport } from "./http_transport.ts";
 import type { AcquiredJob, JobJson, JobResult } from "./job.ts";
 import type { QueueOptions, RetrySettings } from "./queue_options.ts";
@@ -35,21 +36,26 @@ export interface ReceiptResult {
 
 /** Builds and sends the requests for one queue. All workers of a `Queue` share it. */
 export class QueueRequests {
-  /** URL path of the queue. */
-  readonly path: `/${string}`;
   readonly #transport: HttpTransport;
-  readonly #query: string;
+  readonly #segments: readonly string[];
+  readonly #acquireQuery: Query;
 
   constructor(
     transport: HttpTransport,
     { leaseMs, name, topic, worker }: QueueOptions & { topic: string; name: string },
   ) {
     this.#transport = transport;
-    this.path = `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(name)}`;
-    const query = new URLSearchParams({ waitMs: `${ACQUIRE_WAIT_MS}` });
-    if (leaseMs !== undefined) query.set("leaseMs", `${leaseMs}`);
-    if (worker !== undefined) query.set("worker", worker);
-    this.#query = `${query}`;
+    this.#segments = ["topics", topic, "queues", name];
+    this.#acquireQuery = { waitMs: ACQUIRE_WAIT_MS, leaseMs, worker };
+  }
+
+  /**
+   * Returns the path of the queue, or of a route below it.
+   *
+   * @throws {InvalidRequestError} if the name of the topic or the queue is malformed.
+   */
+  path(below: readonly (string | number)[] = [], query: Query = {}): `/${string}` {
+    return apiPath([...this.#segments, ...below], query);
   }
 
   /**
@@ -60,7 +66,7 @@ export class QueueRequests {
     const wanted = settingsOf(retry);
     const put = (settings: object) =>
       this.#transport.send<{ settings: { name: string; value: string; isOverridden: boolean }[] }>(
-        `PUT ${this.path}`,
+        `PUT ${this.path()}`,
         { body: { settings }, isIdempotent: true },
       );
     const stored = (await put({})).settings.filter(({ name }) => wanted[name] !== undefined);
@@ -79,13 +85,14 @@ export class QueueRequests {
    * Acquires jobs. Never cancel this request: each job in an unread response would use up a
    * delivery attempt.
    */
-  acquire(count: number): Promise<AcquireResponse> {
-    return this.#transport.send(`POST ${this.path}/acquire?limit=${count}&${this.#query}`);
+  async acquire(count: number): Promise<AcquireResponse> {
+    const path = this.path(["acquire"], { limit: count, ...this.#acquireQuery });
+    return await this.#transport.send(`POST ${path}`);
   }
 
   /** Returns the number of jobs that are due, and that no worker has acquired. */
   async countAvailable(): Promise<number> {
-    return (await this.#transport.send<{ available: number }>(`GET ${this.path}`)).available;
+    return (await this.#transport.send<{ available: number }>(`GET ${this.path()}`)).available;
   }
 
   /** Acknowledges jobs or renews their leases. Idempotent. Returns one result per job, in order. */
@@ -98,7 +105,7 @@ export class QueueRequests {
     },
   ): Promise<ReceiptResult[]> {
     const { results } = await this.#transport.send<{ results: ReceiptResult[] }>(
-      `POST ${this.path}/${action}`,
+      `POST ${this.path([action])}`,
       {
         ...limit,
         body: { receipts: jobs.map(({ receipt }) => receipt), ...fields },

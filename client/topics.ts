@@ -4,13 +4,13 @@
  * @module
  */
 
+import { apiPath } from "./api_path.ts";
 import type { TopicOptions } from "./client_options.ts";
 import { ForbiddenError, ServerError, UnknownTopicError } from "./errors.ts";
 import type { HttpRequest } from "./http_transport.ts";
 import { bytesOf, invalidTopicError } from "./message.ts";
 import { isTopicName } from "./wire/mod.ts";
 import { messageOfJson, ReceivedMessage } from "./received_message.ts";
-import { base64Of } from "./json_bytes.ts";
 import type { Bytes } from "./message_types.ts";
 
 /** The changes of `alterTopic()`. Everything else stays as it is. */
@@ -78,11 +78,10 @@ export async function lookup(
   topic: string,
   key: Bytes,
 ): Promise<ReceivedMessage | null> {
-  const encoded = base64Of(bytesOf(key)).replaceAll("+", "-").replaceAll("/", "_");
+  if (!isTopicName(topic)) throw invalidTopicError(topic);
+  const path = apiPath(["topics", topic, "keys", bytesOf(key)]);
   try {
-    return new ReceivedMessage(
-      messageOfJson(await send(`GET ${pathOf(topic)}/keys/${encoded}?encoding=base64url`)),
-    );
+    return new ReceivedMessage(messageOfJson(await send(`GET ${path}`)));
   } catch (error) {
     if (error instanceof ServerError && error.code === "unknownKey") return null;
     throw error;
@@ -92,5 +91,5 @@ export async function lookup(
 /** Returns a topic's URL path. @throws {InvalidRequestError} if the name is malformed. */
 export function pathOf(topic: string): `/${string}` {
   if (!isTopicName(topic)) throw invalidTopicError(topic);
-  return `/v1/topics/${topic}`;
+  return apiPath(["topics", topic]);
 }

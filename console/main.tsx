@@ -30,6 +30,7 @@ import { TransactionsPage } from "./transactions/mod.ts";
 import { UserPage, UsersPage } from "./users/mod.ts";
 import { Empty, linkTo, Loading, useRoute } from "./ui/mod.ts";
 import { ClientsPage } from "./clients/mod.ts";
+import { isPlainSegment } from "../client/api_path.ts";
 
 const CLUSTER_REFRESH_MS = 5000;
 /** The session is polled because a superuser may change the user's ACLs or close the session. */
@@ -102,6 +103,10 @@ function Page(
     canDescribeAll: boolean;
   },
 ): JSX.Element {
+  // A link can contain anything, but `apiPath()` throws for a malformed topic or an empty queue.
+  const hasTopic = name !== undefined && (section === "topics" || section === "queues");
+  if (hasTopic && !isPlainSegment(name)) return <PageNotFound />;
+  if (hasTopic && section === "queues" && subpath === "") return <PageNotFound />;
   switch (section) {
     case "topics":
       return name === undefined
@@ -133,14 +138,18 @@ function Page(
     case "users":
       return name === undefined ? <UsersPage /> : <UserPage key={name} name={name} />;
     default:
-      return (
-        <Empty title="Page not found">
-          <p>
-            <a href={linkTo(["topics"])}>Go to topics</a>
-          </p>
-        </Empty>
-      );
+      return <PageNotFound />;
   }
+}
+
+function PageNotFound(): JSX.Element {
+  return (
+    <Empty title="Page not found">
+      <p>
+        <a href={linkTo(["topics"])}>Go to topics</a>
+      </p>
+    </Empty>
+  );
 }
 
 render(<Console />, document.body);

@@ -5,6 +5,7 @@
  */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { apiPath } from "../../client/api_path.ts";
 import { splitPartition } from "../../client/wire/mod.ts";
 import type { Group, GroupChanges, GroupDetails } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
@@ -28,8 +29,8 @@ import type { WalrusClient } from "../../client/mod.ts";
 import { mapConcurrently } from "../../server/common/concurrency.ts";
 import { durationOption } from "../common/mod.ts";
 
-function pathOf(group: string): `/v1/groups/${string}` {
-  return `/v1/groups/${encodeURIComponent(group)}`;
+function pathOf(group: string, ...below: string[]): `/${string}` {
+  return apiPath(["groups", group, ...below]);
 }
 
 /** Creates the `groups` command and its subcommands. */
@@ -142,7 +143,8 @@ function resetCommand(deps: ShellDeps): Command {
         const { dryRun = false, json, shiftBy, to } = flags;
         const { partition, topic } = splitPartition(name)!;
         const body = { ...to, ...shiftBy, topic, partition: partition ?? undefined, dryRun };
-        const { changes } = await client.http<GroupChanges>(`POST ${pathOf(group)}/reset`, body);
+        const path = pathOf(group, "reset");
+        const { changes } = await client.http<GroupChanges>(`POST ${path}`, body);
         printTable(deps, { changes }, {
           json,
           table: (_, columns) => changesTable(changes, { columns, isDryRun: dryRun }),
@@ -174,13 +176,9 @@ async function deleteMatching(
     idleFor === undefined || (committedTime && nowMs - Date.parse(committedTime) > idleFor);
   // Each page scans all groups, so let the node filter by the longest literal part.
   const [search] = pattern.split("*").sort((a, b) => b.length - a.length);
-  const matching = (await listOf(client, "groups", { search })).filter((group) =>
+  const groups = (await listOf(client, "groups", { search })).filter((group) =>
     group.memberCount === 0 && regex.test(group.name) && isIdle(group)
   );
-  const groups = matching.filter(({ name }) => name !== "." && name !== "..");
-  if (groups.length < matching.length) {
-    deps.output.error('Skipped "." or "..", which a URL can\'t name: use a Kafka client.\n');
-  }
   if (dryRun) {
     return printTable(deps, { groups }, {
       json: false,

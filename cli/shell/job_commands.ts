@@ -12,6 +12,7 @@ import { durationOption, EXIT, FailureError, integerBetween } from "../common/mo
 import { alignedTable } from "./table.ts";
 import { type JsonFlag, printOk, printTable, shellCommand, type ShellDeps } from "./parts.ts";
 import { printable } from "./show.ts";
+import { apiPath, type Query } from "../../client/api_path.ts";
 
 /** Flags of `acquire`. Durations are in milliseconds. */
 interface AcquireFlags extends JsonFlag {
@@ -20,9 +21,12 @@ interface AcquireFlags extends JsonFlag {
   lease?: number;
 }
 
-/** Returns the URL path of a queue. */
-export function queuePath(topic: string, queue: string): `/v1/topics/${string}` {
-  return `/v1/topics/${encodeURIComponent(topic)}/queues/${encodeURIComponent(queue)}`;
+/** Returns the URL path of a queue, or of a route below it. */
+export function queuePath(
+  [topic, queue, ...below]: readonly [topic: string, queue: string, ...(string | number)[]],
+  query: Query = {},
+): `/${string}` {
+  return apiPath(["topics", topic, "queues", queue, ...below], query);
 }
 
 /** Creates the commands, in the order in which the help lists them. */
@@ -64,8 +68,9 @@ function acquireCommand(deps: ShellDeps): Command {
     .option("--json", "print JSON with more details")
     .clientAction(async (client, topic: string, queue: string, flags: AcquireFlags) => {
       const { count, json, lease, within } = flags;
-      const query = `limit=${count}&waitMs=${within}${lease ? `&leaseMs=${lease}` : ""}`;
-      const acquired = await client.http<Jobs>(`POST ${queuePath(topic, queue)}/acquire?${query}`);
+      const query = { limit: count, waitMs: within, leaseMs: lease };
+      const path = queuePath([topic, queue, "acquire"], query);
+      const acquired = await client.http<Jobs>(`POST ${path}`);
       printTable(deps, acquired, { json, table: jobsTable });
       return acquired.jobs.length === 0 ? EXIT.empty : EXIT.ok;
     });
@@ -94,7 +99,7 @@ function acknowledgeCommand(
       async (client, topic: string, queue: string, receipt: string, flags: { reason?: string }) => {
         const body = { receipts: [receipt], reason: flags.reason };
         const { results } = await client.http<JobResults>(
-          `POST ${queuePath(topic, queue)}/${name}`,
+          `POST ${queuePath([topic, queue, name])}`,
           body,
         );
         const { code, detail } = results[0]!;

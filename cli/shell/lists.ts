@@ -4,6 +4,7 @@
  * @module
  */
 
+import { apiPath } from "../../client/api_path.ts";
 import { ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import type {
@@ -34,13 +35,10 @@ export async function listOf<Name extends keyof Lists>(
   name: Name,
   { hasTrend = false, search = "" }: { hasTrend?: boolean; search?: string | undefined } = {},
 ): Promise<Lists[Name][]> {
-  const filter = (search && `&search=${encodeURIComponent(search)}`) +
-    (hasTrend ? "&trend=true" : "");
+  const trend = hasTrend ? "true" : undefined;
   const items: Lists[Name][] = [];
   for (let after: string | null = ""; after !== null;) {
-    const path = `/v1/${name}?limit=${PAGE_MAX}&after=${
-      encodeURIComponent(after)
-    }${filter}` as const;
+    const path = apiPath([name], { limit: PAGE_MAX, after, search, trend });
     const page: Record<Name, Lists[Name][]> & { next: string | null } = await client.http(
       `GET ${path}`,
     );

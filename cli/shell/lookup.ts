@@ -5,6 +5,7 @@
  */
 
 import type { Command } from "commander";
+import { apiPath } from "../../client/api_path.ts";
 import { ServerError } from "../../client/errors.ts";
 import { decodeJsonBytes } from "../../client/json_bytes.ts";
 import type { KeyPage, Message } from "../../server/protocols/http/api.ts";
@@ -30,10 +31,10 @@ export function lookupCommand(deps: ShellDeps): Command {
   }).argument("<topic>", "", topicName).argument("<key>").addOption(templateOption());
   return addFormatFlags(command).clientAction(
     async (client, topic: string, key: string, flags: FormatFlags) => {
+      if (key === "") throw new UsageError("The key must not be empty.");
+      const path = apiPath(["topics", topic, "keys", key], { decode: "true" });
       try {
-        const found = await client.http<Message & Pick<KeyPage, "losses">>(
-          `GET /v1/topics/${topic}/keys/${encodeKey(key)}`,
-        );
+        const found = await client.http<Message & Pick<KeyPage, "losses">>(`GET ${path}`);
         if (found.losses) deps.warn("The value may be stale, because a restore lost messages.");
         const messages = ReadableStream.from([decodeMessage(found)]);
         const printed = await isDecoding(client, flags)
@@ -48,14 +49,6 @@ export function lookupCommand(deps: ShellDeps): Command {
       }
     },
   );
-}
-
-function encodeKey(key: string): string {
-  if (key === "") throw new UsageError("The key must not be empty.");
-  // URL normalization removes the path segments `.` and `..`.
-  return /^\.\.?$/.test(key)
-    ? `${btoa(key)}?encoding=base64url`
-    : `${encodeURIComponent(key)}?decode=true`;
 }
 
 function decodeMessage(

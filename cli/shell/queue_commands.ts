@@ -62,7 +62,7 @@ export function queuesCommand(deps: ShellDeps): Command {
     .option("--json", "print JSON with more details")
     .clientAction(async (client, { json, name }: NounFlags, { args: [first, second] }: Command) => {
       const describe = async (topic: string, queue: string) => {
-        const details = await client.http<QueueDetails>(`GET ${queuePath(topic, queue)}`);
+        const details = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
         printTable(deps, details, { json, table: detailsTables });
       };
       if (second !== undefined) return await describe(first!, second);
@@ -149,7 +149,7 @@ function setCommand(deps: ShellDeps): Command {
     .addOption(configOption("set a queue setting; can be repeated"))
     .clientAction(
       async (client, topic: string, queue: string, { config = {} }: { config?: object }) => {
-        await client.http(`PUT ${queuePath(topic, queue)}`, { settings: config });
+        await client.http(`PUT ${queuePath([topic, queue])}`, { settings: config });
         printOk(deps.output);
       },
     );
@@ -166,12 +166,13 @@ function purgeCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
       const question = async () => {
-        const purged = purgedCountOf(await client.http(`GET ${queuePath(topic, queue)}`));
+        const purged = purgedCountOf(await client.http(`GET ${queuePath([topic, queue])}`));
         const count = messageCountText(purged, "available or delayed message");
         return purged.count === 0 ? null : `Discard ${count} of ${printableText(queue)}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was purged.", yes });
-      const { purged } = await client.http<QueuePurge>(`POST ${queuePath(topic, queue)}/purge`);
+      const path = queuePath([topic, queue, "purge"]);
+      const { purged } = await client.http<QueuePurge>(`POST ${path}`);
       printOk(deps.output, ` ${counted(purged, "message")} purged`);
     });
 }
@@ -200,10 +201,10 @@ function seekCommand(deps: ShellDeps): Command {
     .clientAction(async (client, name: string, queue: string, flags: ResetFlags & YesFlag) => {
       const { dryRun = false, json, to, yes } = flags;
       const { partition, topic } = splitPartition(name)!;
-      const path = queuePath(topic, queue);
+      const path = queuePath([topic, queue, "seek"]);
       const body = { ...to, partition: partition ?? undefined, dryRun };
       const question = async () => {
-        const preview = await client.http<QueueChanges>(`POST ${path}/seek`, {
+        const preview = await client.http<QueueChanges>(`POST ${path}`, {
           ...body,
           dryRun: true,
         });
@@ -212,7 +213,7 @@ function seekCommand(deps: ShellDeps): Command {
         return `This skips ${count}. Reset the offsets of ${label} and revoke all its leases?`;
       };
       await requireConfirmation(deps, { question, yes: yes || dryRun });
-      const { changes } = await client.http<QueueChanges>(`POST ${path}/seek`, body);
+      const { changes } = await client.http<QueueChanges>(`POST ${path}`, body);
       const rows = changes.map((change) => ({ ...change, topic }));
       printTable(deps, { changes }, {
         json,
@@ -243,10 +244,8 @@ function deadLettersCommand(deps: ShellDeps): Command {
         queue: string,
         { after, json }: { after?: number; json?: boolean },
       ) => {
-        const query = after === undefined ? "" : `?after=${after}`;
-        const page = await client.http<DeadLetterPage>(
-          `GET ${queuePath(topic, queue)}/dead-letters${query}`,
-        );
+        const path = queuePath([topic, queue, "dead-letters"], { after });
+        const page = await client.http<DeadLetterPage>(`GET ${path}`);
         const rows = page.deadLetters.map((
           { attempts, deadLetterOffset, offset, partition, reason, timestamp },
         ) => [
@@ -275,18 +274,17 @@ function discardCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(
       async (client, topic: string, queue: string, id: number | undefined, { yes }: YesFlag) => {
-        const path = queuePath(topic, queue);
-        let query = "";
+        let limit: number | undefined;
         const question = async () => {
           if (id !== undefined) return `Discard dead letter ${id} of ${queue}?`;
-          const { deadLetters } = await client.http<QueueDetails>(`GET ${path}`);
-          query = `?limit=${Number(deadLetters)}`;
-          return `Discard ${counted(Number(deadLetters), "dead letter")} of ${queue}?`;
+          const details = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
+          limit = Number(details.deadLetters);
+          return `Discard ${counted(limit, "dead letter")} of ${queue}?`;
         };
         await requireConfirmation(deps, { question, cancelMessage: "Nothing was discarded.", yes });
-        const { discarded } = await client.http<QueueDiscard>(
-          `POST ${path}${id === undefined ? "" : `/dead-letters/${id}`}/discard${query}`,
-        );
+        const one = id === undefined ? [] : ["dead-letters", id];
+        const path = queuePath([topic, queue, ...one, "discard"], { limit });
+        const { discarded } = await client.http<QueueDiscard>(`POST ${path}`);
         printOk(deps.output, ` ${counted(Number(discarded), "dead letter")} discarded`);
       },
     );
@@ -303,10 +301,11 @@ function redriveCommand(deps: ShellDeps): Command {
     .option("--json", "print JSON")
     .clientAction(
       async (client, topic: string, queue: string, id: number | undefined, { json }: JsonFlag) => {
-        const path = queuePath(topic, queue);
+        const one = id === undefined ? [] : ["dead-letters", id];
+        const path = queuePath([topic, queue, ...one, "redrive"]);
         const result = id === undefined
-          ? await client.http<RedriveResult>(`POST ${path}/redrive`)
-          : await client.http(`POST ${path}/dead-letters/${id}/redrive`).then(() => ONE_REDRIVEN);
+          ? await client.http<RedriveResult>(`POST ${path}`)
+          : await client.http(`POST ${path}`).then(() => ONE_REDRIVEN);
         const names = ["redriven", "already deleted", "remaining"];
         const row = [result.redriven, result.deleted, result.remaining].map(grouped);
         printTable(deps, result, {
@@ -333,14 +332,14 @@ function deleteCommand(deps: ShellDeps): Command {
       const question = async () => {
         // Ask for confirmation even if the queue's details can't be read. The queue may be gone
         // already, and the deletion then still removes its leftover settings.
-        const count = await client.http<QueueDetails>(`GET ${queuePath(topic, queue)}`).then(
+        const count = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`).then(
           (details) => messageCountText(unacknowledgedCountOf(details), "unacknowledged message"),
           () => "an unknown number of unacknowledged messages",
         );
         return `Delete ${printableText(queue)} and its delivery state, with ${count}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
-      await client.http(`DELETE ${queuePath(topic, queue)}`);
+      await client.http(`DELETE ${queuePath([topic, queue])}`);
       printOk(deps.output);
     });
 }

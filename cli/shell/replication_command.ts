@@ -18,6 +18,7 @@ import {
   topicName,
   type YesFlag,
 } from "./parts.ts";
+import { apiPath } from "../../client/api_path.ts";
 
 /** Creates the `replication` subcommand. */
 export function replicationCommand(deps: ShellDeps): Command {
@@ -33,7 +34,7 @@ export function replicationCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt before lowering the factor")
     .clientAction(
       async (client, topic: string, factor: number | undefined, flags: JsonFlag & YesFlag) => {
-        const path = `/v1/topics/${encodeURIComponent(topic)}/replication` as const;
+        const path = apiPath(["topics", topic, "replication"]);
         let status = await client.http<Replication>(`GET ${path}`);
         if (factor !== undefined) {
           const question =

@@ -41,6 +41,7 @@ import {
 } from "../../server/common/acls.ts";
 import { counted } from "../../world/units.ts";
 import { openFile } from "./put_source.ts";
+import { apiPath } from "../../client/api_path.ts";
 
 /** The flag value that removes a quota limit. */
 const NO_LIMIT = "none";
@@ -253,7 +254,7 @@ function passwordCommand(deps: ShellDeps): Command {
           `${name} has no password. To add one, run: ${deps.prefix}users add ${name}`,
         );
       }
-      const rotation = `${pathOf(name)}/password-rotation` as const;
+      const rotation = pathOf(name, "password-rotation");
       if (flags.discardOld) await client.http(`DELETE ${rotation}`);
       else {
         const password = await newPassword(name, flags, deps);
@@ -355,7 +356,7 @@ function aclsCommand(deps: ShellDeps, name: "grant" | "revoke"): Command {
           );
         }
         const change = isGrant ? { add: acls } : { remove: acls };
-        await client.http(`POST ${pathOf(user)}/acls`, change);
+        await client.http(`POST ${pathOf(user, "acls")}`, change);
         if (!isGrant && acls.some(isSuperuserAcl)) {
           warnIfLastSuperuser(users.filter(({ name }) => name !== user), {
             ...deps,
@@ -441,8 +442,8 @@ function requireAcls(acls: readonly AclBinding[], user: User, deps: ShellDeps): 
   );
 }
 
-function pathOf(user: string): `/v1/users/${string}` {
-  return `/v1/users/${encodeURIComponent(user)}`;
+function pathOf(user: string, ...below: string[]): `/${string}` {
+  return apiPath(["users", user, ...below]);
 }
 
 /** Returns the named user. @throws {FailureError} with a suggestion if it doesn't exist. */

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { apiPath as absoluteApiPath, type Query } from "../../client/api_path.ts";
 import { errorMessage } from "../../world/printable.ts";
 
 /** A failed request. The message is suitable for display. */
@@ -27,28 +28,16 @@ export interface RequestOptions {
   signal?: AbortSignal;
 }
 
-/**
- * Query parameters. Empty and `undefined` values are omitted, and an array repeats its parameter.
- */
-export type Query = Record<string, string | number | readonly string[] | undefined>;
+export type { Query };
 
 /**
- * Builds an API path with escaped segments: `apiPath(["topics", name], { limit: 10 })`. The path is
- * relative to the page, because a proxy may serve the console under a path prefix.
+ * Builds an API path: `apiPath(["topics", name], { limit: 10 })`. The path is relative to the page,
+ * because a proxy may serve the console under a path prefix.
+ *
+ * @throws {InvalidRequestError} if a segment can't name any object.
  */
 export function apiPath(segments: readonly string[], query: Query = {}): string {
-  return `v1/${encodePath(segments, query)}`;
-}
-
-/** Joins escaped path segments and a query string. */
-export function encodePath(segments: readonly string[], query: Query): string {
-  const search = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) {
-    if (value === undefined || value === "") continue;
-    for (const each of typeof value === "object" ? value : [value]) search.append(name, `${each}`);
-  }
-  const text = search.toString();
-  return `${segments.map(encodeURIComponent).join("/")}${text === "" ? "" : `?${text}`}`;
+  return absoluteApiPath(segments, query).slice("/".length);
 }
 
 /** Sends a request and returns the parsed JSON response. @throws {RequestError} */

@@ -6,7 +6,7 @@
  */
 
 import { useState } from "preact/hooks";
-import { encodePath, type Query } from "../api/request.ts";
+import { type Query, queryText } from "../../client/api_path.ts";
 import { useListener } from "./hooks.ts";
 
 /** A parsed route. */
@@ -34,7 +34,7 @@ function decode(segment: string): string {
 
 /** Returns the URL fragment of a route. The inverse of {@link parseRoute}. */
 export function linkTo(path: readonly string[], query: Query = {}): string {
-  return `#/${encodePath(path, query)}`;
+  return `#/${path.map(encodeURIComponent).join("/")}${queryText(query)}`;
 }
 
 /**

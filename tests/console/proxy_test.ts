@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
+import { apiPath } from "../../client/api_path.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { withCluster } from "../cluster/mod.ts";
@@ -38,6 +39,13 @@ const PROXIES: readonly Proxy[] = [
     path: "/walrus/",
     isEncrypted: true,
     settingsOf: (documented) => documented,
+  },
+  {
+    title: "nginx as 0.6.0 documented it",
+    program: "nginx",
+    path: "/walrus/",
+    isEncrypted: false,
+    settingsOf: () => "server { listen 443; location /walrus/ { proxy_pass http://db1:8080/; } }",
   },
   {
     title: "HAProxy with HTTPS, below a path",
@@ -103,9 +111,28 @@ async function useConsole(
     return { href: created.href, status: (await fetch(created)).status };
   });
   assert.deepEqual(location, { href: `${address}v1/topics/bills`, status: 200 });
+  await deleteHostileGroup(page, { address, owner });
   await page.getByRole("button", { name: "carol" }).click();
   await page.getByLabel("User").waitFor();
   assert.deepEqual(browser.problems, []);
+}
+
+async function deleteHostileGroup(
+  page: Awaited<ReturnType<TestBrowser["open"]>>,
+  { address, owner }: { address: string; owner: WalrusClient },
+): Promise<void> {
+  const name = "app-/../../topics/orders";
+  const commit = { topic: "orders", offsets: [{ partition: 0, offset: 1 }] };
+  await owner.http(`POST ${apiPath(["groups", name, "offsets"])}`, commit);
+  await page.goto(`${address}#/topics/a%2F..%2Forders`);
+  await page.getByText("Page not found").waitFor();
+  await page.goto(`${address}#/groups`);
+  await page.getByRole("link", { name }).click();
+  await page.getByRole("button", { name: "Delete" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
+  await page.waitForURL(/#\/groups$/);
+  await assert.rejects(owner.http(`GET ${apiPath(["groups", name])}`), { code: "unknownGroup" });
+  await owner.http("GET /v1/topics/orders");
 }
 
 /** Runs a proxy in front of a node. `use` receives the public address. */

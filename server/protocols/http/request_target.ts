@@ -24,8 +24,10 @@ import { type HttpError, invalidRequest } from "./common/problems.ts";
 const AUTHORITY = /^(\[[\da-f:.]+\]|[\w.~-]+)(:\d*)?$/i;
 /** The absolute form of a target, which clients send to a forward proxy. */
 const ABSOLUTE_FORM = /^https?:\/\/([^/?]*)(.*)$/i;
-/** `.` or `..` between separators. nginx decodes a path before it resolves them. */
-const DOT_SEGMENT = /(\/|%2f|%5c)(\.|%2e){1,2}(\/|%2f|%5c|$)/i;
+/** `.` or `..` between slashes, which a URL parser resolves. */
+const DOT_SEGMENT = /\/(\.|%2e){1,2}(\/|$)/i;
+/** `..` between escaped separators. nginx decodes a path before it matches it with its rules. */
+const ESCAPED_PARENT = /(\/|%2f|%5c)(\.|%2e){2}(\/|%2f|%5c|$)/i;
 /** The escape of a digit or an ASCII letter. */
 const NEEDLESS_ESCAPE = /%(3\d|[46][1-9a-f]|[57][\da])/i;
 /** A key may consist of any bytes, and a client may escape them all. */
@@ -65,8 +67,8 @@ function problemOfTarget(target: string): string | null {
   if (!path.startsWith("/")) return "it must start with a slash";
   if (target.includes("#")) return "escape # as %23";
   if (/[\\\s]/.test(path)) return "escape backslashes and white space";
-  if (DOT_SEGMENT.test(path)) {
-    return "it must not contain the segment . or .., so look up such a key with encoding=base64url";
+  if (DOT_SEGMENT.test(path) || ESCAPED_PARENT.test(path)) {
+    return "it must not contain the segment . or .., so send such a name with encoding=base64url";
   }
   const hasNeedlessEscape = path.includes("%") &&
     NEEDLESS_ESCAPE.test(path.replace(KEY_OF_LOOKUP, ""));

@@ -12,6 +12,7 @@ Deno.test("urlOf() accepts what browsers and HTTP libraries send", () => {
     "/v1/topics/a.b..c/messages?offset=0&search=../%41\\",
     "/v1/groups/my%20group%2Fa%2Db",
     "/v1/topics/t/keys/%61%00",
+    "/v1/topics/t/keys/.%2Fsrc%2F.%2Fa.ts",
   ];
   for (const host of ["db1", "db_1.example.com.:80", "10.0.0.1:9091", "[::1]:8080"]) {
     for (const target of targets) {

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { OpenAPIHono, type RouteConfig, type z } from "@hono/zod-openapi";
+import { OpenAPIHono, type RouteConfig, z } from "@hono/zod-openapi";
 import type { Context, HonoRequest } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
 import type { Access } from "../../../auth/mod.ts";
@@ -14,6 +14,7 @@ import { BufferedResponse, type RouteRequest } from "./exchange.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
 import type { HttpDeps } from "./http_deps.ts";
+import { decodeName, freeNameOf, NameEncoding } from "./path_names.ts";
 import { HttpError, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
 import { BYTES_TYPE, JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 import { UNSTABLE } from "./schemas.ts";
@@ -87,6 +88,7 @@ export function route<Spec extends RouteSpec>(
   ) => ResultOf<Spec["response"]> | Promise<ResultOf<Spec["response"]>>,
 ): Route {
   const [method, path] = endpoint.split(" ") as [string, string];
+  const input = inputSchemasOf(spec);
   const {
     id,
     summary,
@@ -95,7 +97,7 @@ export function route<Spec extends RouteSpec>(
     json,
     response: { status, ...response },
     ...request
-  } = spec;
+  } = { ...spec, ...input.query && { query: input.query } };
   const body = json ? { required: true, ...contentOf(json) } : spec.body;
   const config = {
     method: method.toLowerCase() as RouteConfig["method"],
@@ -109,7 +111,7 @@ export function route<Spec extends RouteSpec>(
   };
   const jsonSchema = (body as Partial<JsonContent<z.ZodType>>)?.content?.[JSON_TYPE]?.schema;
   const respond = async (context: Context<AppEnv>, deps: HttpDeps): Promise<Response> => {
-    const call = new ValidatedCall(context, { deps, spec });
+    const call = new ValidatedCall(context, { deps, input });
     if (jsonSchema) call.json = await readJson(context.req, { jsonSchema, isRequired: !!json });
     const result = await handle(call as RouteCall as RouteCall & InputOf<Spec>);
     if (result instanceof Response) return result;
@@ -130,6 +132,23 @@ export function route<Spec extends RouteSpec>(
   };
 }
 
+/** The schemas of a request's head. */
+interface InputSchemas {
+  readonly params: z.ZodObject | undefined;
+  readonly query: z.ZodObject | undefined;
+  readonly headers: z.ZodObject | undefined;
+  /** The path parameter that may arrive in base64url. The handler receives it as text. */
+  readonly freeName?: string;
+}
+
+/** Adds `encoding` to a route with a free name, unless the route decodes that name by itself. */
+function inputSchemasOf({ headers, params, query }: RouteSpec): InputSchemas {
+  const freeName = freeNameOf(params);
+  if (freeName === undefined || query?.shape.encoding) return { params, query, headers };
+  const encoding = NameEncoding.describe(`Encoding of \`${freeName}\` in the path`);
+  return { params, query: (query ?? z.object()).extend({ encoding }), headers, freeName };
+}
+
 /** A class, because V8 makes an object literal with getters a slow dictionary. */
 class ValidatedCall implements RouteCall {
   readonly context: RouteContext;
@@ -144,7 +163,7 @@ class ValidatedCall implements RouteCall {
   readonly headers: unknown;
   json: unknown;
 
-  constructor(context: Context<AppEnv>, { deps, spec }: { deps: HttpDeps; spec: RouteSpec }) {
+  constructor(context: Context<AppEnv>, { deps, input }: { deps: HttpDeps; input: InputSchemas }) {
     const { env: { largeValues, session }, req } = context;
     this.context = context;
     this.deps = deps;
@@ -152,9 +171,9 @@ class ValidatedCall implements RouteCall {
     this.largeValues = largeValues;
     this.access = context.get("access");
     this.broker = session.memoryGate.broker(this.access.broker());
-    this.query = queryOf(req, spec.query);
-    this.params = spec.params && validate(spec.params, req.param());
-    this.headers = spec.headers && validate(spec.headers, headersOf(req, spec.headers));
+    this.query = queryOf(req, input.query);
+    this.params = input.params && validate(input.params, paramsOf(req, input));
+    this.headers = input.headers && validate(input.headers, headersOf(req, input.headers));
   }
 
   get closed(): AbortSignal {
@@ -205,6 +224,13 @@ function parseJson(text: string): unknown {
   } catch {
     throw invalidRequest("Malformed JSON in request body");
   }
+}
+
+/** Returns the path parameters, with the free name decoded. @throws {HttpError} */
+function paramsOf(request: HonoRequest, { freeName }: InputSchemas): Record<string, string> {
+  const params: Record<string, string> = request.param();
+  if (freeName === undefined || request.query("encoding") !== "base64url") return params;
+  return { ...params, [freeName]: decodeName(freeName, params[freeName]!) };
 }
 
 function headersOf(request: HonoRequest, { shape }: z.ZodObject): Record<string, unknown> {

@@ -8,7 +8,8 @@ import { z } from "@hono/zod-openapi";
 import type { KeyLookupResult, TableRow } from "../../../features/compaction/key_lookup/mod.ts";
 import { Message, messageJson } from "../common/message_json.ts";
 import { PAGE_BYTES_MAX } from "./messages.ts";
-import { HttpError, invalidRequest } from "../common/problems.ts";
+import { decodeBase64Url, NameEncoding } from "../common/path_names.ts";
+import { HttpError } from "../common/problems.ts";
 import { jsonOf, type Route, route } from "../common/routes.ts";
 import { count, integer, TopicPath } from "../common/schemas.ts";
 import {
@@ -25,13 +26,14 @@ const WAIT_MS_MAX = 60_000;
 /** Maximum page size. Each row needs a separate read. */
 const PAGE_ROWS_MAX = 200;
 /**
- * Maximum key length in a URL, as text or Base64. The request line and headers are limited to 16
- * KiB.
+ * Maximum length of a search. A key in a URL may be twice as long, to allow for Base64. The request
+ * line and headers are limited to 16 KiB.
  */
 const KEY_CHARS_MAX = 4000;
 /** Value of `seen` for a key that had no value. */
 const NOTHING_SEEN = "none";
 const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
 const losses = z.array(z.object({ partition: count, first: count, end: count })).optional()
   .describe(
@@ -53,7 +55,7 @@ export const KeyPage = z.object({
 }).openapi("KeyPage");
 export type KeyPage = z.infer<typeof KeyPage>;
 
-const base64 = z.string().max(2 * KEY_CHARS_MAX);
+const keyInUrl = z.string().max(2 * KEY_CHARS_MAX);
 
 /** The key lookup routes. */
 export const KEY_ROUTES: readonly Route[] = [
@@ -64,7 +66,7 @@ export const KEY_ROUTES: readonly Route[] = [
     query: z.object({
       ...DECODE_QUERY,
       limit: integer(1, PAGE_ROWS_MAX).default(50),
-      after: base64.optional().describe("`next` from the previous page"),
+      after: keyInUrl.optional().describe("`next` from the previous page"),
       search: z.string().max(KEY_CHARS_MAX).default("").describe(
         "A substring of the key. With `decode`, also the JSON of an entire key",
       ),
@@ -74,7 +76,7 @@ export const KEY_ROUTES: readonly Route[] = [
     const { broker, largeValues, params, query: { after, limit, search }, session } = call;
     const selection = {
       search: ENCODER.encode(search),
-      after: after === undefined ? null : decode("after", after),
+      after: after === undefined ? null : decodeBase64Url("after", after),
       count: limit,
       bytesMax: session.memoryGate.responses.reserve(PAGE_BYTES_MAX),
     };
@@ -103,11 +105,12 @@ export const KEY_ROUTES: readonly Route[] = [
     description:
       "Requires a compacted topic. If the key is in several partitions, the latest timestamp wins. " +
       "Returns 404 `unknownKey` if the key has no value or was deleted. With `decode`, a key is also found by its JSON.",
-    params: TopicPath.extend({ key: z.string().max(KEY_CHARS_MAX) }),
+    params: TopicPath.extend({ key: keyInUrl }),
     query: z.object({
       ...DECODE_QUERY,
       keySchema: ENCODE_QUERY.keySchema.describe("Encode the key, which is JSON, as for an append"),
-      encoding: z.enum(["text", "base64url"]).default("text").describe("Encoding of the key"),
+      // Unlike other names, a key need not be UTF-8, so the handler decodes it.
+      encoding: NameEncoding.describe("Encoding of `key` in the path"),
       waitMs: integer(0, WAIT_MS_MAX).default(0).describe(
         "Maximum time to wait for the key's next message, in milliseconds. Then the current value is returned",
       ),
@@ -119,9 +122,12 @@ export const KEY_ROUTES: readonly Route[] = [
     response: jsonOf(KeyValue, "The latest message with this key"),
   }, async (call) => {
     const { broker: { tables }, closed, largeValues, params, query, session } = call;
-    const { key: text, topic } = params;
+    const { topic } = params;
     const { encoding, seen, waitMs } = query;
-    const given = encoding === "text" ? ENCODER.encode(text) : decode("key", text);
+    const given = encoding === "text"
+      ? ENCODER.encode(params.key)
+      : decodeBase64Url("key", params.key);
+    const text = DECODER.decode(given);
     const [encoded] = await maybeEncode([{ key: given, value: null, headers: [] }], call, {
       operation: "read",
     });
@@ -176,12 +182,4 @@ function unknownKey(text: string, { shadowedIn, losses }: KeyLookupResult): Http
 
 function versionOf(row: TableRow | null): string {
   return row === null ? NOTHING_SEEN : `${row.partition}:${row.message.offset}`;
-}
-
-function decode(name: string, text: string): Uint8Array {
-  try {
-    return Uint8Array.fromBase64(text, { alphabet: "base64url" });
-  } catch {
-    throw invalidRequest(`invalid ${name} "${text}": expected base64url`);
-  }
 }
