@@ -7,6 +7,8 @@ import {
   NODE_SETTINGS,
   type NodeConfig,
 } from "./common/mod.ts";
+import { jobProblems } from "./reports/job_problems.ts";
+import { problemLine } from "./reports/problem.ts";
 import { startNode } from "./start_node.ts";
 
 function configOf(
@@ -284,5 +286,67 @@ for (const lists of [[["n3"], ["n2"]], [["alias3"], ["alias2"]], [["n3"], ["n2",
       resolve: (host) => [`n${host.at(-1)}`],
     });
     assert.deepEqual(sizes, [1, ...lists.map(() => lists.length)]);
+  });
+}
+
+/**
+ * Starts nodes 2 and 3 with `--join SELF,balancer` while node 1 is down, so that they create a
+ * second cluster. Then restarts node 1, which is not yet among the `backends` of the balancer.
+ */
+async function twoClustersBehind(route: Route) {
+  const clock = new SimClock();
+  const random = new SeededRandom(1);
+  const network = new SimNetwork(clock, random);
+  const backends = [2, 3];
+  const start = (from: number, hosts: string[], drive = new SimDrive({ clock, random })) => {
+    const direct = network.host(`n${from}`);
+    const connect: Network["connect"] = ({ host, port }, options) => {
+      const target = host === "balancer"
+        ? `n${route({ from, host, ids: backends, random })}`
+        : host;
+      return direct.connect({ host: target, port }, options);
+    };
+    const otherMembers = hosts.map((host) => ({ host, port: 6000 }));
+    const world = { clock, random, logger: silentLogger, network: { ...direct, connect } };
+    const config = configOf(from, `n${from}`, { join: null, otherMembers });
+    return startNode(config, { ...world, disk: drive.mount() });
+  };
+  const drive = new SimDrive({ clock, random });
+  await clock.settle((await clock.settle(start(1, [], drive))).stop());
+  drive.kill();
+  const [second, third] = await clock.settle(
+    Promise.all([start(2, ["balancer"]), start(3, ["balancer"])]),
+  );
+  const first = await clock.settle(start(1, [], drive));
+  /** Returns the problems of each cluster. */
+  const problems = () =>
+    clock.settle(Promise.all([first, second].map(async ({ broker }) => {
+      const statuses = await broker.allStatuses();
+      return statuses.flatMap(jobProblems).map(problemLine).join("\n");
+    })));
+  const stop = () => clock.settle(Promise.all([first, second, third].map((node) => node.stop())));
+  return { backends, clock, problems, stop };
+}
+
+for (const [name, route] of Object.entries({ random: atRandom, "round-robin": roundRobin() })) {
+  Deno.test(`Two clusters behind a ${name} balancer report each other, until it has only one`, async () => {
+    const { backends, clock, problems, stop } = await twoClustersBehind(route);
+    await clock.runFor(30_000);
+    assert.deepEqual(await problems(), ["", ""]);
+    backends.push(1);
+    await clock.runFor(45_000);
+    for (let second = 0; second < 180; second += 3) {
+      const [old, added] = await problems();
+      assert.match(old!, /another cluster is at n[23]:6000/);
+      assert.match(
+        added!,
+        /balancer:6000 in --join \(node [23] belongs to cluster \S{36}, node 1 to \S{36}\).*#if-there-are-two-clusters/,
+      );
+      await clock.runFor(3000);
+    }
+    backends.pop();
+    await clock.runFor(45_000);
+    assert.deepEqual(await problems(), ["", ""]);
+    await stop();
   });
 }

@@ -24,6 +24,8 @@ import { isRolledBackCopy, rolledBackText } from "../../rpc/node_epochs.ts";
 export const SELF_TEXT =
   "the address belongs to this node: to create a cluster, omit --join, or set " +
   "--raft-advertise-host to the same name";
+/** Follows the id of a node without a cluster in a rejection. */
+export const NOT_JOINED_TEXT = "has not joined a cluster yet";
 const TOKEN_TEXT =
   "run walrus join-token on the host of a member, and start the new node with --join-token";
 
@@ -92,7 +94,7 @@ function admitByIdentity(
   if (view.clusterId === null) {
     if (side === "outgoing" && isVisit) return { ok: true };
     return {
-      reject: `node ${view.nodeId} has not joined a cluster yet: retry later`,
+      reject: `node ${view.nodeId} ${NOT_JOINED_TEXT}: retry later`,
       code: RejectionCode.noCluster,
     };
   }
@@ -100,7 +102,7 @@ function admitByIdentity(
   if (hello.clusterId !== view.clusterId) {
     return {
       reject: hello.clusterId === NO_CLUSTER
-        ? `node ${hello.nodeId} has not joined a cluster yet`
+        ? `node ${hello.nodeId} ${NOT_JOINED_TEXT}`
         : `node ${hello.nodeId} belongs to cluster ${hello.clusterId}, ` +
           `node ${view.nodeId} to ${view.clusterId}`,
       code: RejectionCode.otherCluster,
@@ -158,7 +160,9 @@ function rejectionOfUnknownNode(view: AcceptanceView, hello: Hello): Acceptance 
   const isNew = clusterId === NO_CLUSTER && hello.purpose === "visit";
   if (isAuthenticated && (kind !== ClaimKind.token || isNew)) return null;
   if (view.needsPassword || kind === ClaimKind.password) {
-    const reject = passwordText(view, hello);
+    // Without this prefix, the peer would report this node as another cluster (other_clusters.ts).
+    const prefix = view.clusterId === null ? `node ${view.nodeId} ${NOT_JOINED_TEXT}; ` : "";
+    const reject = prefix + passwordText(view, hello);
     return { reject, isFailedLogin: view.needsPassword && kind === ClaimKind.password };
   }
   // The caller rejects these cases, with reasons that are safe to disclose to a non-member.
