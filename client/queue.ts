@@ -283,7 +283,8 @@ export class Queue implements AsyncIterable<Job> {
     const { clock } = this.#deps;
     const endMs = clock.nowMs() + (options.waitMs ?? 0);
     while (clock.nowMs() < endMs && !await this.#hasDeadLetters()) await sleep(clock, RETRY_MS);
-    for (let after: number | undefined;;) {
+    let after: number | undefined;
+    while (true) {
       const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#deps.http(
         `GET ${this.#requests.path(["dead-letters"], { after })}`,
       );

@@ -52,9 +52,9 @@ Deno.test("walrus cli groups delete --pattern deletes only the matching groups",
     assert.match(await cli("groups"), /^group .*\njobs .*\nmy-job\.1 .*\n$/);
   }));
 
-Deno.test("walrus cli groups delete --pattern skips a group that a URL can't name", () =>
+Deno.test("walrus cli groups delete --pattern deletes the groups . and ..", () =>
   withGroups([".", "..", "job"], async (cli) => {
-    assert.match(await cli("groups", "delete", "-y", "--pattern", "*"), /^Skipped .*\nDeleted 1 /);
+    assert.equal(await cli("groups", "delete", "-y", "--pattern", "*"), "Deleted 3 groups.\n");
   }));
 
 Deno.test("walrus cli groups delete --idle-for keeps a group whose commits the user can't see", () =>
