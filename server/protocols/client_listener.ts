@@ -127,8 +127,11 @@ interface ServedSession {
   endIfLoggedOut: () => void;
   /** The user whose quota the connection counts for. An HTTP connection outlives its login. */
   owner: () => string;
-  /** Completed reads and writes at the last sweep. */
-  progress: number;
+  /**
+   * Completed reads and writes at the last sweep, or `null` if the node was not waiting for the
+   * client then.
+   */
+  progress: number | null;
   connection: ClientConnection;
   ended: Promise<void>;
 }
@@ -364,7 +367,7 @@ export class ClientListener {
       }
     };
     const owner = () => isSuspended ? "" : access.user ?? countedUser ?? "";
-    this.#sessions.set(session, { progress: 0, connection, ended, endIfLoggedOut, owner });
+    this.#sessions.set(session, { progress: null, connection, ended, endIfLoggedOut, owner });
     this.#armCheck();
   }
 
@@ -489,20 +492,23 @@ export class ClientListener {
     });
   }
 
-  /** Closes sessions that have stalled since the last sweep. Idle sessions have no timeout. */
+  /**
+   * Closes the sessions that kept the node waiting at the last sweep, and have made no progress
+   * since. A session that was new, idle or delayed by the node at that sweep gets a full interval,
+   * because its request or response may have started a moment ago. Idle sessions have no timeout.
+   */
   #closeStalled(): void {
     this.#forEachSession((session, served) => {
       const { isDelayed, isWriting, writes } = served.connection;
-      const progress = session.progress + writes;
-      const isStalled = (isWriting || session.isMidRequest) && progress === served.progress;
-      if (isStalled && !isDelayed) {
+      const isAwaited = (isWriting || session.isMidRequest) && !isDelayed;
+      const progress = isAwaited ? session.progress + writes : null;
+      if (isAwaited && progress === served.progress) {
         session.end(
           `no progress for ${SWEEP_MS} ms: incomplete frame or unread responses`,
           { isTimeout: true },
         );
       }
-      // After a delay by the node, the client gets a full interval.
-      served.progress = isDelayed ? -1 : progress;
+      served.progress = progress;
     });
   }
 

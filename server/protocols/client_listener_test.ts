@@ -25,7 +25,7 @@ import {
 } from "./client_listener.ts";
 import type { Limit } from "../metrics/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
-import { DisconnectError } from "./session.ts";
+import { DisconnectError, type Session } from "./session.ts";
 import { openText } from "./text/mod.ts";
 import { testAccess } from "../../tests/helpers/protocols/mod.ts";
 import { FakeConnection } from "../../tests/helpers/text/mod.ts";
@@ -162,6 +162,43 @@ Deno.test("ClientListener doesn't disconnect a client that reads a large respons
   await clock.runFor(6 * SWEEP_MS);
   assert.equal(line.responses.length, 1);
   assert.ok(!line.isClosed);
+  clients.close();
+});
+
+for (const [kind, idleMs] of [["new", 0], ["reused", 2 * SWEEP_MS]] as const) {
+  Deno.test(`ClientListener gives a request on a ${kind} connection a full interval`, async () => {
+    const clock = new SimClock();
+    const connection = new FakeConnection();
+    const ended = Promise.withResolvers<void>();
+    // Like an HTTP session, it doesn't count the first part of a request as progress.
+    const session = { progress: 0, isMidRequest: false, bufferedBytes: 0 };
+    let isEnded = false;
+    Object.assign(session, { run: () => ended.promise, end: () => isEnded = true });
+    const parts = partsWith(clock, unavailableBroker("not needed"));
+    const sessions = { ...parts.sessions, http: () => fake<Session>(session) };
+    const clients = new ClientListener([listenerOf([connection])], { ...parts, sessions });
+    clients.start();
+    connection.send(new TextEncoder().encode("GET / HTTP/1.1"));
+    await clock.runFor(idleMs + SWEEP_MS - 10);
+    session.isMidRequest = true;
+    await clock.runFor(SWEEP_MS);
+    assert.equal(isEnded, false);
+    await clock.runFor(20);
+    assert.equal(isEnded, true);
+    ended.resolve();
+    clients.close();
+  });
+}
+
+Deno.test("ClientListener doesn't take a Kafka client that waits for the node's start for stalled", async () => {
+  const clock = new SimClock();
+  const connection = new FakeConnection();
+  const clients = listenerWith(listenerOf([connection]), clock, unavailableBroker("starting"));
+  clients.startGate.close(4 * SWEEP_MS);
+  clients.start();
+  connection.send(Uint8Array.of(0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0, 0)); // ApiVersions
+  await clock.runFor(3 * SWEEP_MS);
+  assert.deepEqual([clients.connections.kafka, connection.isClosed], [1, false]);
   clients.close();
 });
 

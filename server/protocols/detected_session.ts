@@ -90,11 +90,12 @@ export class DetectedSession implements Session {
   }
 
   get progress(): number {
-    return this.#session?.progress ?? this.#firstBytes;
+    return this.#firstBytes + (this.#session?.progress ?? 0);
   }
 
   get isMidRequest(): boolean {
-    return this.#session?.isMidRequest ?? this.#firstBytes > 0;
+    // Between the detection and the start of the session, the client waits for the node.
+    return this.#session?.isMidRequest ?? (this.#protocol === null && this.#firstBytes > 0);
   }
 
   get disconnectsByItself(): boolean {

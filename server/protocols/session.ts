@@ -63,7 +63,10 @@ export interface Session {
   end(reason: string, options?: EndOptions): void;
   /** Total size of the session's buffers, in bytes. */
   readonly bufferedBytes: number;
-  /** Number of completed reads. `ClientConnection` counts the writes. */
+  /**
+   * Number of completed reads. `ClientConnection` counts the writes. It must never decrease,
+   * because the listener takes an unchanged sum of both for a stall.
+   */
   readonly progress: number;
   /**
    * Whether a request is partially received. If the client makes no progress for too long, the

@@ -344,6 +344,18 @@ Deno.test("HttpSession reports no progress while headers arrive byte by byte", a
   await client.ended;
 });
 
+Deno.test("HttpSession reports progress when a body ends", async () => {
+  const client = new TestClient();
+  await client.send(`${POST}Content-Length: 2\n\n1`);
+  await until(() => client.session.isMidRequest);
+  const { progress } = client.session;
+  await client.send("2");
+  await client.until(/}\n$/);
+  assert.ok(client.session.progress > progress);
+  client.close();
+  await client.ended;
+});
+
 Deno.test("HttpSession.end() responds with unavailable if the client is not at fault", async () => {
   const client = new TestClient();
   await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");

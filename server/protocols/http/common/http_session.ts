@@ -69,8 +69,10 @@ export class HttpSession implements Session {
   #failure: unknown = null;
   /** Resolves when the most recent request has been handled. */
   #responded: Promise<unknown> = Promise.resolve();
-  /** Value of `ConnectionStream.reads` when the most recent request started. */
+  /** Value of `ConnectionStream.reads` when a request last started or ended. */
   #startReads = 0;
+  /** Value of `ConnectionStream.reads` when {@link progress} last saw an incomplete body. */
+  #bodyReads = 0;
 
   constructor(
     client: AcceptedClient,
@@ -110,11 +112,14 @@ export class HttpSession implements Session {
   }
 
   /**
-   * Partial headers don't count as progress. Otherwise a client could trickle bytes forever
+   * Counts complete headers, reads within a body, and complete requests. Partial headers don't
+   * count. Otherwise a client could trickle bytes forever
    * (Slowloris).
    */
   get progress(): number {
-    return this.#requests + (this.#isInBody ? this.stream.reads : 0);
+    if (this.#isInBody) this.#bodyReads = this.stream.reads;
+    const completeRequests = this.#requests - Number(this.#isInBody);
+    return this.#requests + completeRequests + this.#bodyReads;
   }
 
   get isMidRequest(): boolean {
