@@ -156,6 +156,10 @@ export class NativeConnection implements Connection, DirectConnection {
     });
   }
 
+  closeWrite(): void {
+    if (this.#fd >= 0) this.#reactor.sockets.walrus_close_write(this.#fd);
+  }
+
   close(): void {
     if (this.#fd < 0) return;
     this.#unwatch();

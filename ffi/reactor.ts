@@ -78,6 +78,7 @@ const SYMBOLS = {
   walrus_send: { parameters: ["i32", "buffer", "u32"], result: "i32" },
   walrus_send_parts: { parameters: ["i32", "buffer", "u32", "i32"], result: "i32" },
   walrus_unsent: { parameters: ["i32"], result: "i32" },
+  walrus_close_write: { parameters: ["i32"], result: "void" },
   walrus_close: { parameters: ["i32"], result: "void" },
 } as const satisfies Deno.ForeignLibraryInterface;
 

@@ -47,7 +47,7 @@
 
 /* Increment this for every change that ffi/shim.ts depends on. */
 #ifndef WALRUS_SHIM_ABI
-#define WALRUS_SHIM_ABI 12
+#define WALRUS_SHIM_ABI 13
 #endif
 /*
  * The kernel transfers slightly less than 2 GiB per call (MAX_RW_COUNT), so we stay below that. Tests build with a tiny

@@ -4,7 +4,7 @@
  * @module
  */
 
-export const SHIM_ABI = 12;
+export const SHIM_ABI = 13;
 
 export const SYMBOLS = {
   walrus_abi: { parameters: [], result: "u32" },

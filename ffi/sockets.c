@@ -192,4 +192,7 @@ EXPORT int32_t walrus_unsent(int32_t fd) {
   return ioctl(fd, SIOCOUTQNSD, &bytes) < 0 ? -errno : bytes;
 }
 
+// Fails only if the peer has reset the connection, which the next receive reports.
+EXPORT void walrus_close_write(int32_t fd) { shutdown(fd, SHUT_WR); }
+
 EXPORT void walrus_close(int32_t fd) { close(fd); }

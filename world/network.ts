@@ -23,6 +23,11 @@ export interface Connection {
   read(into: Uint8Array): Promise<number | null>;
   /** Resolves when the kernel has accepted all of `bytes`. Do not modify `bytes` until then. */
   write(bytes: Uint8Array): Promise<void>;
+  /**
+   * Ends the outgoing direction, so that the peer reads the end of the stream. Reads continue. No
+   * write may be pending or follow, and `close` is still required. Accepted connections have it.
+   */
+  closeWrite?(): void;
   /** Closes both directions immediately, and cancels pending reads and writes. Idempotent. */
   close(): void;
   /** A promise-free interface to the connection. `null` or absent while it is unavailable. */

@@ -245,6 +245,10 @@ export class ClientConnection implements Connection {
     this.#write(last).finally(() => this.close()).catch(() => {});
   }
 
+  closeWrite(): void {
+    this.#connection.closeWrite?.();
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#wake?.();

@@ -280,6 +280,7 @@ export class ProcessNetwork implements Network {
         // The tap may have killed the process.
         return gate.isDead ? new Promise(() => {}) : gate.guard(connection.write(leaving));
       },
+      closeWrite: () => gate.isDead || connection.closeWrite?.(),
       close: () => gate.isDead || connection.close(),
     };
   }

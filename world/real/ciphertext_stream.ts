@@ -136,6 +136,11 @@ export class CiphertextStream extends Duplex {
     return 0;
   }
 
+  override _final(done: () => void): void {
+    this.#connection.closeWrite?.();
+    done();
+  }
+
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     this.#connection.close();
     done(error);

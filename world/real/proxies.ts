@@ -261,6 +261,10 @@ class ProxiedConnection implements Connection {
     return this.#transport.write(bytes);
   }
 
+  closeWrite(): void {
+    this.#transport.closeWrite?.();
+  }
+
   close(): void {
     this.#transport.close();
   }

@@ -118,6 +118,11 @@ export class SecuredConnection implements Connection {
     throw new NetworkError("Other", `Connection with ${this.remote} failed: it is closed.`);
   }
 
+  /** Sends TLS's `close_notify`, and then ends the outgoing direction of the transport. */
+  closeWrite(): void {
+    if (this.#isSecure) this.#tls!.end();
+  }
+
   close(): void {
     this.#queue.leave(this);
     if (this.#isSecure) this.#socket!.close();
@@ -239,7 +244,14 @@ async function readHello(connection: Connection): Promise<Uint8Array | null> {
  * remainder.
  */
 async function rejectPlaintext(connection: Connection, first: Uint8Array): Promise<never> {
-  await connection.write(isHttpRequest(first) ? HTTP_REJECTION : ALERT);
+  const isHttp = isHttpRequest(first);
+  await connection.write(isHttp ? HTTP_REJECTION : ALERT);
+  if (isHttp) {
+    // Discard the rest of the request, because a close with unread data resets the connection. The
+    // handshake timeout bounds the wait.
+    connection.closeWrite?.();
+    while (await connection.read(first).catch(() => null) !== null);
+  }
   const reason = "the peer does not use TLS";
   throw new NetworkError("NoTls", `Connection with ${connection.remote} failed: ${reason}.`);
 }

@@ -133,6 +133,10 @@ export class RuntimeConnection implements Connection {
     }
   }
 
+  closeWrite(): void {
+    this.#conn.closeWrite().catch(() => {}); // the next read reports a broken connection
+  }
+
   close(): void {
     if (this.#closed) return;
     this.#closed = true;

@@ -81,10 +81,9 @@ export class HttpServer implements SessionServer {
 
   /** Responds to input that is not valid HTTP. */
   #reject(error: Error & { code?: string }, stream: ConnectionStream): void {
-    if (!stream.writable) {
-      stream.destroy();
-      return;
-    }
+    // Stop parsing, because `node:http` would add an error listener for each further chunk.
+    stream.removeAllListeners("data");
+    if (!stream.writable) return; // the connection is already closing
     const isLarge = error.code === "HPE_HEADER_OVERFLOW";
     const problem = isLarge
       ? new HttpError(
@@ -94,7 +93,6 @@ export class HttpServer implements SessionServer {
       )
       : invalidRequest("malformed HTTP/1.1 request");
     const text = `${JSON.stringify(problemOf(problem))}\n`;
-    stream.mustLinger = true;
     stream.end(
       `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status]}\r\nConnection: close\r\n` +
         `Content-Type: ${PROBLEM_TYPE}\r\nContent-Length: ${
@@ -136,12 +134,12 @@ export class HttpServer implements SessionServer {
     const response = isHandled ? handled : problemResponse(body.problem);
     const origin = isHandled ? null : handled.headers.get("access-control-allow-origin");
     if (origin !== null) shareWith(origin, response);
-    if (!incoming.complete) session.stream.mustLinger = true;
     // If a connection must log in and hasn't, the listener closes it after the login timeout. Don't
     // offer keep-alive on it. A client that reused it, such as a health check, would find it closed
     // at its next request.
     const isTemporary = session.client.login.isAwaited();
     if (!incoming.complete || session.finishing.aborted || isTemporary) {
+      session.stream.isCloseUnasked = outgoing.shouldKeepAlive;
       outgoing.shouldKeepAlive = false;
     }
     session.onResponse();

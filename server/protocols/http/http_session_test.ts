@@ -464,6 +464,14 @@ Deno.test("HttpSession responds with an error to non-HTTP input and to oversized
   }
 });
 
+Deno.test("HttpSession ignores a request that follows the last response, and closes although the client doesn't", async () => {
+  const client = new TestClient();
+  client.session.finish();
+  await client.send(`${POST}Content-Length: 1\n\n1`);
+  await client.ended;
+  assert.equal(await client.memory.describeTopic("logs", { create: false }), null);
+});
+
 Deno.test("HttpSession.finish() closes idle connections and live streams, but completes requests", async () => {
   const idle = new TestClient();
   const closed = Promise.withResolvers<void>();

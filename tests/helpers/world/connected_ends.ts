@@ -17,6 +17,7 @@ function endOf(outgoing: Stream, incoming: Stream): Connection {
     remote: "test:1",
     read: (into) => incoming.read(into),
     write: (bytes) => Promise.resolve(outgoing.add(bytes.slice())),
+    closeWrite: () => outgoing.end(),
     close: () => {
       incoming.end();
       outgoing.end();

@@ -512,6 +512,10 @@ class SimConnection implements Connection, DirectConnection {
     return this.#pipes.out.write(bytes);
   }
 
+  closeWrite(): void {
+    if (!this.closed) this.#pipes.out.end();
+  }
+
   close(): void {
     if (this.closed) return;
     this.closed = true;

@@ -16,8 +16,12 @@ export const CHUNK_BYTES_MAX: number = 64 * 1024;
 /** Maximum size of a response whose chunks are copied into one write, in bytes. */
 const JOINED_BYTES_MAX = 128 * 1024;
 
-/** Time to keep reading the body of a request that already has its response, in milliseconds. */
+/** Maximum wait for the client to close after the last response, in milliseconds. */
 const LINGER_MS = 2000;
+/**
+ * Time that a client gets to close first, in milliseconds. See `ConnectionStream.isCloseUnasked`.
+ */
+const CLOSE_DELAY_MS = 100;
 /** A client must accept any number of these (RFC 9110, 15.2). */
 const PROBE: Readonly<Uint8Array> = new TextEncoder().encode("HTTP/1.1 100 Continue\r\n\r\n");
 
@@ -28,10 +32,11 @@ export class ConnectionStream extends Duplex {
   /** Number of completed reads. */
   reads = 0;
   /**
-   * Whether to delay the close because the client may still be sending. Closing with unread data
-   * resets the connection, which can discard the last response.
+   * Whether the node ends the connection although the client asked for keep-alive. Such a client
+   * closes when it has the response, and doesn't read to the end of the stream. It may close first:
+   * if it left the node's `close_notify` unread, its own host would send a reset.
    */
-  mustLinger = false;
+  isCloseUnasked = false;
   /** Read by `node:http`, which exposes it on requests. */
   readonly remoteAddress: string;
   readonly #connection: ClientConnection;
@@ -64,7 +69,9 @@ export class ConnectionStream extends Duplex {
       if (this.#scheduler.isTimeUp) {
         await this.#scheduler.next((count ?? 0) < CHUNK_BYTES_MIN ? "short" : "request");
       }
-      if (count === null) await this.#connection.probeSender(() => this.#connection.write(PROBE));
+      if (count === null && !this.writableFinished) {
+        await this.#connection.probeSender(() => this.#connection.write(PROBE));
+      }
       this.isReading = false;
       this.reads++;
       if (count === null) return this.push(null);
@@ -96,15 +103,29 @@ export class ConnectionStream extends Duplex {
     for (const part of isShort ? [Buffer.concat(parts)] : parts) await this.#connection.write(part);
   }
 
+  /**
+   * Closes in stages (RFC 9112, 9.6). The client may still send a body, a pipelined request or
+   * TLS's `close_notify`. A closed socket would answer with a reset, which can discard the last
+   * response. So this ends only the outgoing direction, and then *lingers*: it discards input until
+   * the client closes too, for at most {@link LINGER_MS}.
+   */
   override _final(done: () => void): void {
     done();
-    // Connections don't support half-close.
-    if (!this.mustLinger) {
+    if (this.readableEnded) {
       this.destroy();
       return;
     }
+    const closeWrite = () => this.#connection.closeWrite();
+    const delay = this.isCloseUnasked ? this.#guard.after(CLOSE_DELAY_MS, closeWrite) : null;
+    if (delay === null) closeWrite();
     const timer = this.#guard.after(LINGER_MS, () => this.destroy());
-    this.once("close", this.#guard.wrap(() => timer.cancel()));
+    this.once(
+      "close",
+      this.#guard.wrap(() => {
+        delay?.cancel();
+        timer.cancel();
+      }),
+    );
     this.once("end", this.#guard.wrap(() => this.destroy()));
     this.removeAllListeners("data");
     this.resume();

@@ -64,8 +64,6 @@ export class HttpSession implements Session {
   /** Total header size of the open requests, in characters. */
   #headChars = 0;
   #requests = 0;
-  /** Whether {@link end} has sent its response. */
-  #isEnded = false;
   #failure: unknown = null;
   /** Resolves when the most recent request has been handled. */
   #responded: Promise<unknown> = Promise.resolve();
@@ -195,8 +193,6 @@ export class HttpSession implements Session {
    */
   async inOrder(respond: () => Promise<void>, closed: Promise<void>): Promise<void> {
     if (this.#open.size > PIPELINED_MAX || this.#headChars > HEADS_CHARS_MAX) this.stream.destroy();
-    // The client takes the final response for the rejection of this request, and may retry it.
-    if (this.#isEnded) this.stream.destroy();
     const previousResponse = this.#responded;
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#responded = promise;
@@ -208,7 +204,9 @@ export class HttpSession implements Session {
     // and hold memory.
     if (!this.stream.destroyed && scheduler.isTimeUp) await scheduler.nextAfter(this.#open.size);
     try {
-      if (!this.stream.destroyed) await respond().then(() => closed);
+      // Don't handle a request after the connection's last response. The client assumes that it
+      // was rejected, and may retry it.
+      if (this.stream.writable) await respond().then(() => closed);
     } finally {
       // Behind a proxy, the next request may be another user's.
       this.client.connection.isSenderKnown = false;
@@ -232,11 +230,13 @@ export class HttpSession implements Session {
   /**
    * Ends the session at shutdown, after its open requests. An idle connection gets a 503 before it
    * closes. The client may have just sent a request, and the 503 tells it that the request was not
-   * handled. After a bare close, it couldn't know.
+   * handled. After a bare close, it couldn't know. A second call stops waiting for the client to
+   * close, so that an unused connection in a client's pool doesn't delay the shutdown.
    */
   finish(): void {
+    const mayLinger = !this.stream.writable && !this.finishing.aborted;
     this.#finish.abort();
-    if (this.#open.size === 0) this.end(SHUTTING_DOWN);
+    if (this.#open.size === 0 && !mayLinger) this.end(SHUTTING_DOWN);
   }
 
   onLoggedOut(): void {
@@ -253,7 +253,6 @@ export class HttpSession implements Session {
       this.stream.destroy();
       return;
     }
-    this.#isEnded = true;
     const problem: Problem = isTimeout
       ? { title: "Request Timeout", status: 408, detail, code: "requestTimeout" }
       : { title: "Service Unavailable", status: 503, detail, code: "unavailable" };
@@ -261,7 +260,7 @@ export class HttpSession implements Session {
     const head = `HTTP/1.1 ${problem.status} ${problem.title}\r\n` +
       "Content-Type: application/problem+json\r\n" +
       `Content-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n`;
-    this.client.connection.end(Buffer.from(head + body));
+    this.stream.end(head + body);
   }
 
   /**
