@@ -377,3 +377,9 @@ for (const code of IN_A_SESSION) {
     assert.ok(broken.includes("contained-requests server/protocols/mod.ts"), broken.join());
   });
 }
+
+Deno.test("Lint rules forbid an HTTP route its own rule for creating topics", () => {
+  const path = "server/protocols/http/mod.ts";
+  const code = 'export const f = (broker: any) => broker.describeTopic("t", { create: true });';
+  assert.ok(rulesBroken(plant(path, `${DOC}${code}\n`)).includes(`contained-requests ${path}`));
+});

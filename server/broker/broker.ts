@@ -241,8 +241,9 @@ export interface Broker {
 
   /**
    * Describes a topic. Returns `null` if it doesn't exist even after a metadata refresh. With
-   * `create`, auto-creates it if that is enabled. Set `isForSettings` if the client will receive
-   * only the topic's settings. The call is then authorized by the ACL for reading settings.
+   * `create`, auto-creates it if that is enabled, which only Kafka's Metadata request may ask for.
+   * Set `isForSettings` if the client will receive only the topic's settings. The call is then
+   * authorized by the ACL for reading settings.
    */
   describeTopic(
     topic: string,

@@ -23,7 +23,7 @@ export interface PartitionChooserDeps {
   clock: Pick<Clock, "wallMs">;
   /** Refreshes metadata. @throws {UnavailableError} without a majority. */
   refresh: (why: string) => Promise<void>;
-  /** Creates the topic if auto-creation is enabled. */
+  /** Creates the topic if auto-creation is enabled, and the node runs with `--dev`. */
   maybeCreate: (topic: string, owner?: string) => Promise<unknown>;
 }
 
@@ -52,8 +52,8 @@ export interface PartitionChooser {
    */
   forConnection(name: string, connection: number): string;
   /**
-   * Returns the named partition, or the partition of the key. Creates the topic if auto-creation is
-   * enabled.
+   * Returns the named partition, or the partition of the key. If `name` is a missing topic,
+   * creates it on a node with `--dev`. No other rule applies to writes over HTTP.
    */
   forKey(
     name: string,

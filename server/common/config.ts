@@ -70,7 +70,7 @@ export interface NodeConfig
    * dedicated host.
    */
   machine?: string;
-  /** Whether appends over the text protocol also auto-create topics. Default: false. */
+  /** Whether writes over HTTP and the text protocol also auto-create topics. Default: false. */
   isAutoCreateForText?: boolean;
   /**
    * Address of any member of the cluster to join. If `null`, an empty data directory bootstraps a
@@ -361,8 +361,9 @@ export const NODE_SETTINGS = defineSettings("node", {
     name: "auto.create.topics.enable",
     type: BOOLEAN,
     default: true,
-    description:
-      "Whether to create a topic automatically when a Kafka or HTTP client first uses it.",
+    description: "Whether to create a missing topic when a Kafka client asks for it, as " +
+      "producers do. A write over HTTP or the text protocol creates a topic only if the node " +
+      "also runs with `--dev`.",
     kafka: { default: "true" },
   },
   numPartitions: {

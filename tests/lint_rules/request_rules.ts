@@ -31,11 +31,12 @@ const ERROR_TRANSLATORS: readonly string[] = [
   "server/protocols/kafka/apis/produce.ts",
   "server/protocols/text/error_text.ts",
 ];
+const HTTP_CODE = "server/protocols/http/";
 const GUARD = "server/protocols/connection_guard.ts";
 
 /**
  * Reports code whose exception would crash the process, or would reach a client without being
- * logged.
+ * logged. Also reports an HTTP route that bypasses the rule for creating topics.
  */
 export function containedRequests(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   const path = context.filename;
@@ -53,6 +54,9 @@ export function containedRequests(context: Deno.lint.RuleContext): Deno.lint.Lin
       }
       if (isRequestCode && name === "addEventListener") {
         report(node, "An exception in a listener crashes the process: use untilAborted().");
+      }
+      if (name === "describeTopic" && path.startsWith(HTTP_CODE) && node.arguments.length > 1) {
+        report(node, "Its options can create a topic without --dev: use writablePartition().");
       }
       if (!isSession) return;
       if (name === "queueMicrotask" || name === "on" || name === "once") {

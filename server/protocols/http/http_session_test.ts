@@ -13,7 +13,7 @@ import {
   READ_BYTES_MAX,
   UnavailableError,
 } from "../../common/mod.ts";
-import { parsePartitionName, partitionName } from "../../metadata/mod.ts";
+import { canonicalName, parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import { DecompressionBudget } from "../../records/mod.ts";
 import { producedBatch } from "../../../tests/helpers/records/mod.ts";
 import { type DataWait, WatermarkWait } from "../../partitions/mod.ts";
@@ -71,8 +71,12 @@ class TestClient {
     this.memory = memory;
     const broker = fake<Broker>(Object.assign(memory, {
       partitions: {
+        isKnown: () => false,
         onlyOf: (name: string) => Promise.resolve(name),
-        forKey: async (name: string) => (await memory.describeTopic(name, { create: true }))!.name,
+        forKey: async (name: string) =>
+          name.includes("/")
+            ? canonicalName(name)
+            : (await memory.describeTopic(name, { create: true }))!.name,
       },
       metrics: () => Promise.reject(new Error("not needed")),
     }));
@@ -515,7 +519,10 @@ Deno.test("HttpSession continues reading in newly added partitions", async () =>
   let growth = (): DataWait => never();
   const broker = fake<Broker>(Object.assign(memory, {
     waitForData: () => growth(),
-    partitions: { forKey: () => Promise.resolve("logs") },
+    partitions: {
+      isKnown: () => true,
+      forKey: (name: string) => Promise.resolve(canonicalName(name)),
+    },
   }));
   const connect = () => new TestClient({ broker: () => broker });
   const [client, live] = [connect(), connect()];
@@ -629,7 +636,7 @@ Deno.test("HttpSession starts a response only after the client has read the prev
   const page = "GET /v1/topics/logs/messages?offset=0 HTTP/1.1\nHost: localhost\n\n";
   const { progress } = client.session;
   await client.send(page.repeat(40));
-  await until(() => client.session.progress === progress + 40);
+  await until(() => client.session.progress === progress + 2 * 40); // headers and end
   await sleep(new RealClock(), 500);
   assert.ok(fetches < 10, `${fetches} fetches`);
   client.served.write = write;

@@ -510,7 +510,20 @@ export function keyReusedError(): HttpError {
   return new HttpError(409, KEY_REUSED, detail);
 }
 
-/** Chooses the partition for a message. Creates the topic if auto-creation is enabled. */
+/**
+ * Checks the `write` ACL, and returns the name of a partition, which may not exist. Like every
+ * write over HTTP, it leaves the creation of a missing topic to `PartitionChooser.forKey`.
+ */
+export async function writablePartition(
+  { partitions }: Broker,
+  { index, topic }: { topic: string; index: number },
+): Promise<string> {
+  const noKey = { key: null, connection: 0 };
+  if (!partitions.isKnown(topic)) await partitions.forKey(topic, noKey);
+  return await partitions.forKey(`${topic}/${index}`, noKey);
+}
+
+/** Chooses the partition for a message. With `--dev`, creates a missing topic. */
 export async function partitionFor(
   { broker, connection }: AppendDeps,
   topic: string,
@@ -519,9 +532,10 @@ export async function partitionFor(
   if (partition === undefined) {
     return await broker.partitions.forKey(topic, { key, connection });
   }
-  const found = await broker.describeTopic(topic, { create: true });
-  const name = partitionName(topic, partition);
-  if (found?.partitions[partition] === undefined) throw new UnknownTopicError(name);
+  const name = await writablePartition(broker, { topic, index: partition });
+  const found = await broker.describeTopic(topic);
+  if (found === null) throw new UnknownTopicError(topic);
+  if (found.partitions[partition] === undefined) throw new UnknownTopicError(name);
   return name;
 }
 

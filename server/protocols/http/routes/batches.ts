@@ -21,7 +21,7 @@ import { partitionName } from "../../../metadata/mod.ts";
 import { PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
 import { longPoll } from "../../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../../features/queues/mod.ts";
-import { checkBatchSize, validateHeaders } from "../common/appends.ts";
+import { checkBatchSize, validateHeaders, writablePartition } from "../common/appends.ts";
 import type { HttpDeps } from "../common/http_deps.ts";
 import { invalidRequest, Problem, problemOf } from "../common/problems.ts";
 import { BINARY_CONTENT, jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";
@@ -51,7 +51,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     id: "initProducer",
     summary: "Get a producer id",
     isUnstable: true,
-    description: "Creates the topic if auto-creation is enabled.",
+    description: "With `--dev`, creates a missing topic.",
     params: TopicPath,
     response: jsonOf(
       z.object({
@@ -82,7 +82,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     response: jsonOf(MessagePosition, "The partition and base offset"),
   }, async (call) => {
     const { broker, context, params: { topic }, query: { partition } } = call;
-    const name = await writablePartition(broker, partitionIn(topic, partition));
+    const name = await writablePartition(broker, { topic, index: partition });
     const batch = new Uint8Array(await context.req.arrayBuffer());
     await validateBatch(batch, call);
     return { partition, offset: await broker.openAppends().append(name, batch) };
@@ -111,7 +111,7 @@ export const BATCH_ROUTES: readonly Route[] = [
   }, async (call) => {
     const { broker, context, params: { topic }, query, session: { memoryGate, client } } = call;
     const partitions = query.partitions.split(",").map(Number);
-    await writablePartition(broker, partitionIn(topic, 0));
+    await writablePartition(broker, { topic, index: 0 });
     const body = new Uint8Array(await context.req.arrayBuffer());
     const batches = batchesIn(body).take(partitions.length + 1).toArray();
     if (batches.length !== partitions.length) {
@@ -195,13 +195,9 @@ export const BATCH_ROUTES: readonly Route[] = [
 ];
 
 /**
- * Checks the ACL. Call it first, so that an unauthorized client cannot make the node parse
+ * Call {@link writablePartition} first, so that an unauthorized client cannot make the node parse
  * megabytes of headers.
  */
-function writablePartition(broker: Broker, name: string): Promise<string> {
-  return broker.partitions.forKey(name, { key: null, connection: 0 });
-}
-
 async function validateBatch(batch: Uint8Array, { deps, session }: RouteCall): Promise<void> {
   const { codec } = checkProducedBatch(checkBatchSize(batch, deps), deps.crc32c);
   const bytes = Buffer.from(batch.buffer, batch.byteOffset, batch.length);
