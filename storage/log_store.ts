@@ -42,6 +42,7 @@ import {
   type DataRecords,
   type Extent,
   type ExtentLocation,
+  findExtentOverlaps,
   FIRST_USER_LOG_ID,
   FrameIndexes,
   isLostSector,
@@ -182,6 +183,12 @@ export class WalStore implements LogStore {
     const log = new LogState(last, { files, durability: "each" });
     for (const state of [...this.#logs.values(), log]) {
       for (const extent of state.extents) files.markAllocated(extent.range);
+    }
+    for (const { fileNumber, length, logs, start } of findExtentOverlaps(image.logs)) {
+      const file = files.get(fileNumber);
+      files.markShared({ file, start, length });
+      const text = "two logs own the same bytes, which stay allocated: run walrus verify";
+      logger.log("warn", text, { logs: logs.join(", "), file: file.name });
     }
     for (const { fileNumber, sizeBytes, start } of options.coldRanges) {
       const file = files.get(fileNumber);

@@ -61,8 +61,8 @@ export async function scanDataDirectory(
   return report;
 }
 
-function isIntact({ bad, badIndex, missing }: VerifyReport): boolean {
-  return bad.length === 0 && badIndex === null && missing.length === 0;
+function isIntact({ bad, badIndex, missing, overlaps }: VerifyReport): boolean {
+  return bad.length + missing.length + overlaps.length === 0 && badIndex === null;
 }
 
 function describe(report: VerifyReport): string {
@@ -70,7 +70,9 @@ function describe(report: VerifyReport): string {
   for (const log of report.logs) {
     const range = `${log.startPosition}–${log.endPosition}`;
     const bad = report.bad.filter((frame) => frame.log === log.name && frame.kind === "corrupt");
-    const state = bad.length > 0 ? "CORRUPT" : log.certain ? "ok" : "ok, end uncertain";
+    const isShared = report.overlaps.some(({ logs }) => logs.includes(log.name));
+    const readable = isShared ? "OVERLAP" : log.certain ? "ok" : "ok, end uncertain";
+    const state = bad.length > 0 ? "CORRUPT" : readable;
     const entries = log.endOffset - log.startOffset;
     lines.push(
       `${log.name.padEnd(40)} ${range.padStart(24)} ${String(entries).padStart(12)}  ${state}`,
@@ -81,6 +83,18 @@ function describe(report: VerifyReport): string {
       ? `torn write at position ${firstPosition} after a crash (the next startup will truncate it)`
       : `positions ${firstPosition} to ${endPosition - 1} can't be read`;
     lines.push(`BAD  ${log}: ${what}, ${file} at byte ${fileOffset}`);
+  }
+  for (const { bytes, file, fileOffset, logs: [first, second] } of report.overlaps) {
+    lines.push(
+      `BAD  ${first} and ${second} both own ${bytes} bytes, ${file} at byte ${fileOffset}`,
+    );
+  }
+  if (report.overlaps.length > 0) {
+    lines.push(
+      "The library of 0.5.0 could give two logs the same bytes after a full disk. Open this directory only with " +
+        "0.6.1 or later, which keeps those bytes allocated, so that no further entry is lost. Consume both logs, and " +
+        "commit past any corrupt entry. The overlap ends when one of them has freed that space.",
+    );
   }
   for (const missing of report.missing) lines.push(`BAD  ${missing}`);
   if (report.missing.length > 0) {

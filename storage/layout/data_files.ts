@@ -11,6 +11,7 @@
  * | the journal | `CheckpointManager.journalExtents` |
  * | a deletion that is not durable yet | `Cycle.releases` |
  * | the reserve, or a background task | {@link DataFiles.withheld} |
+ * | several logs of a damaged directory | `DataFile.shared` |
  *
  * The methods that change an owner assert what they can see. The storage simulation checks the
  * whole table after each step, through `WalStore.describeSpace`.
@@ -86,6 +87,11 @@ export class DataFile {
    * records can be lost.
    */
   readonly cold: FreeSpace = new FreeSpace(0);
+  /**
+   * Space that had two owners when the store was opened (see `extent_overlaps.ts`). ⛔ This process
+   * never frees, erases or writes it. The next start counts its owners again.
+   */
+  shared: FreeSpace | null = null;
   /** Whether the file was written since its last sync. */
   isDirty = false;
   /**
@@ -145,6 +151,9 @@ export class DataFile {
       this.erasing.add(start, start + length);
     }
     this.stale.remove(0, Infinity);
+    for (const { start, length } of this.shared?.within(0, Infinity) ?? []) {
+      this.erasing.remove(start, start + length);
+    }
   }
 }
 
@@ -317,15 +326,24 @@ export class DataFiles {
     file.writtenBytes = Math.max(file.writtenBytes, start + length);
   }
 
+  /** Marks allocated space as {@link DataFile.shared}, when the store is opened. */
+  markShared({ file, start, length }: ByteRange): void {
+    file.shared ??= new FreeSpace(0);
+    file.shared.add(start, start + length);
+  }
+
   /** Like {@link markAllocated}, for an extent that only recovery needs. */
   hold({ file, start, length }: ByteRange): void {
     file.free.remove(start, start + length);
   }
 
-  /** Allocates exactly this range, which must be free. */
-  claim({ file, start, length }: ByteRange): void {
-    assert(file.free.contains(start, start + length), "only free space gets a new owner");
-    file.free.remove(start, start + length);
+  /** Undoes the {@link release} of this range. */
+  claim(range: ByteRange): void {
+    const { free } = range.file;
+    for (const { start, length } of unsharedPartsOf(range)) {
+      assert(free.contains(start, start + length), "only free space gets a new owner");
+      free.remove(start, start + length);
+    }
   }
 
   /** The ranges that were passed to {@link withhold}, and not released since. */
@@ -402,8 +420,10 @@ export class DataFiles {
   /** Returns a range from its owner to the free list. */
   release(range: ByteRange): void {
     this.#giveUp(range);
-    range.file.free.release(range.start, range.start + range.length);
-    range.file.stale.add(range.start, range.start + range.length);
+    for (const { start, length } of unsharedPartsOf(range)) {
+      range.file.free.release(start, start + length);
+      range.file.stale.add(start, start + length);
+    }
   }
 
   /** Like {@link release}, for a range whose blocks the file system may have taken back. */
@@ -728,6 +748,16 @@ export class DataFiles {
 function isListed({ file: { cold, free, holes }, start, length }: ByteRange): boolean {
   const end = start + length;
   return free.overlaps(start, end) || holes.overlaps(start, end) || cold.overlaps(start, end);
+}
+
+/** Returns the parts of the range that are not {@link DataFile.shared}. */
+function unsharedPartsOf(range: ByteRange): Iterable<Span> {
+  const { file: { shared }, start, length } = range;
+  if (shared === null) return [range];
+  const parts = new FreeSpace(0);
+  parts.add(start, start + length);
+  for (const span of shared.within(0, Infinity)) parts.remove(span.start, span.start + span.length);
+  return parts.within(0, Infinity);
 }
 
 function diskRangeOf({ file, start, length }: ByteRange): DiskRange {

@@ -15,6 +15,7 @@ export * from "./data_files.ts";
 export * from "./data_records.ts";
 export * from "./extent.ts";
 export * from "./extent_cursor.ts";
+export * from "./extent_overlaps.ts";
 export * from "./file_footer.ts";
 export * from "./frame.ts";
 export * from "./frame_indexes.ts";

@@ -8,10 +8,12 @@
 import { type Clock, type Logger, type ReadableDisk, silentLogger } from "../../world/mod.ts";
 import {
   CATALOG_LOG_ID,
+  dataFileName,
   DataFiles,
   type DataRecords,
   type Extent,
   ExtentCursor,
+  findExtentOverlaps,
   type FrameSource,
   type LogImage,
   type LogPoint,
@@ -62,6 +64,8 @@ export interface VerifyReport {
   clean: boolean;
   logs: VerifiedLog[];
   bad: BadFrame[];
+  /** Byte ranges that belong to two logs. See `extent_overlaps.ts`. */
+  overlaps: { logs: readonly [string, string]; file: string; fileOffset: number; bytes: number }[];
   /**
    * A description of each missing or truncated data file. The node refuses to start until they are
    * restored.
@@ -146,11 +150,15 @@ export async function verifyStore(
     const lost = [...new Set(cold.lost)].map(({ file, fileOffset, log }): BadFrame => (
       { log, file, fileOffset, firstPosition: 0, endPosition: 0, kind: "corrupt" }
     ));
+    const overlaps = findExtentOverlaps(image.logs).map(({ fileNumber, length, logs, start }) => (
+      { logs, file: dataFileName(fileNumber), fileOffset: start, bytes: length }
+    ));
     const isColdListComplete = lost.length + cold.missing.length === 0;
     return {
       clean: report.clean,
       logs,
       bad: [...journal, ...lost, ...torn, ...verifier.bad],
+      overlaps,
       missing: [...cold.missing, ...missing],
       badIndex: checkpoint.damaged[0] ?? (isColdListComplete ? cold.damaged[0] : null) ?? null,
       files: files.count,

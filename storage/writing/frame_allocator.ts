@@ -140,7 +140,8 @@ export class FrameAllocator {
       length: tail.range.length - spareAt,
     };
     const isUsable = spare !== null && spare.length >= bytesMin && spare.file.disk !== null &&
-      spare.start + spare.length <= spare.file.sizeBytes && !tail!.isNew;
+      spare.start + spare.length <= spare.file.sizeBytes && !tail!.isNew &&
+      !spare.file.shared?.overlaps(spare.start, spare.start + spare.length);
     if (isUsable) return { range: spare, isFresh: false };
     if (spare !== null) this.#store.files.release(spare);
     const { extentBytesMin, extentBytesMax } = this.#store.limits;
