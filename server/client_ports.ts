@@ -49,6 +49,7 @@ export async function listenForClients(
   const crc32c = world.crc32c ?? crc32cByTables;
   const clients = new ClientListener(listeners, {
     ownerListener: world.ownerListener,
+    openFilesMax: world.openFilesMax,
     sessions: {
       text: openText({ maxFrameBytes }),
       kafka: openKafka({

@@ -6,6 +6,7 @@
  */
 
 import { openLibc } from "../../world/real/libc.ts";
+import { readTextOrNull } from "../../world/real/system_files.ts";
 
 const RLIMIT_NOFILE = 7;
 const SIGNATURE = { parameters: ["i32", "buffer"], result: "i32" } as const;
@@ -19,6 +20,12 @@ export function raiseOpenFileLimit(): void {
     libc.symbols.setrlimit(RLIMIT_NOFILE, softAndHard.fill(softAndHard[1]!));
   }
   libc.close();
+}
+
+/** Returns the soft limit, or `Infinity` if it is unknown, as on macOS. */
+export function openFileLimit(): number {
+  const limits = readTextOrNull("/proc/self/limits") ?? "";
+  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity);
 }
 
 /**

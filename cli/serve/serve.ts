@@ -41,6 +41,7 @@ import {
   warnIfExpiring,
   watchCertificate,
 } from "./certificate.ts";
+import { openFileLimit } from "../process/open_file_limit.ts";
 import { startCleanerThread } from "../workers/cleaner_thread.ts";
 import {
   describeError,
@@ -204,6 +205,7 @@ async function serveFrom(
     resolveHost,
     http: sendHttpRequest,
     openSchemas: plan.openSchemas,
+    openFilesMax: openFileLimit(),
     startCleaner: () => startCleanerThread(worker),
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),

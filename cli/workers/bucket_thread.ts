@@ -16,6 +16,7 @@ import {
   ShortLivedMap,
 } from "../../world/mod.ts";
 import { workerInSource, type WorkerSource } from "./mod.ts";
+import { startWorker } from "./start_worker.ts";
 
 /**
  * A call fails if the worker makes no progress on it for this many milliseconds. A network mount
@@ -153,7 +154,7 @@ class BucketThread {
 
   async #start(): Promise<Worker> {
     const address = await this.#source("bucket");
-    const worker = new Worker(address, { type: "module" });
+    const worker = startWorker(address);
     worker.onmessage = ({ data }) => this.#handle(worker, data);
     worker.onerror = (event) => {
       event.preventDefault(); // otherwise the error would terminate the node

@@ -7,6 +7,7 @@
 
 import type { CleanerThread } from "../../server/features/compaction/mod.ts";
 import type { WorkerSource } from "./mod.ts";
+import { startWorker } from "./start_worker.ts";
 
 /**
  * Starts a worker that handles one call at a time. After an error or `close()`, all calls are
@@ -25,7 +26,7 @@ export function startCleanerThread(source: WorkerSource): CleanerThread {
     pendingCall?.reject(failure);
   };
   const workerReady = source("cleaner").then((address) => {
-    const worker = new Worker(address, { type: "module" });
+    const worker = startWorker(address);
     worker.onmessage = ({ data }) => {
       memory = data.memory ?? memory;
       pendingCall?.resolve(data.reply);

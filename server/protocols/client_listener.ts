@@ -48,6 +48,12 @@ const FETCH_SESSIONS_FRACTION = 1 / 4;
  */
 export const CLIENT_CONNECTIONS_MAX = 20_000;
 /**
+ * Number of file descriptors that clients can't take. The node needs them for its data files (two
+ * for each of `OPEN_FILES_MAX`), its peers, its threads and the bucket. Of a low limit on open
+ * files, it keeps half.
+ */
+const RESERVED_DESCRIPTORS = 1024;
+/**
  * Maximum fraction of the `connections` memory budget for idle sessions. The remainder is for
  * retained buffers.
  */
@@ -115,6 +121,8 @@ export interface ClientListenerDeps {
   clients?: ClientTable | undefined;
   /** An additional listener whose clients receive the advertised addresses of the first one. */
   ownerListener?: Listener | undefined;
+  /** The process's limit on open files. Default: none. */
+  openFilesMax?: number | undefined;
 }
 
 /** See {@link ClientListener.connections}. */
@@ -164,10 +172,19 @@ export class ClientListener {
     this.#listeners = deps.ownerListener ? [...listeners, deps.ownerListener] : listeners;
     this.#deps = deps;
     this.startGate = new StartGate(deps.clock);
-    const { memory } = deps;
+    const { logger, memory, openFilesMax = Infinity } = deps;
     const bufferBytes = memory.bytesOf("connections");
     const budgetedMax = Math.floor(IDLE_FRACTION_MAX * bufferBytes / IDLE_SESSION_BYTES_MAX);
-    this.#connectionsMax = Math.min(CLIENT_CONNECTIONS_MAX, budgetedMax);
+    const wantedMax = Math.min(CLIENT_CONNECTIONS_MAX, budgetedMax);
+    const descriptors = Math.max(openFilesMax - RESERVED_DESCRIPTORS, Math.floor(openFilesMax / 2));
+    this.#connectionsMax = Math.min(wantedMax, descriptors);
+    if (descriptors < wantedMax) {
+      logger.log("info", "the limit on open files lowers the limit on client connections", {
+        connections: descriptors,
+        openFiles: openFilesMax,
+        remedy: `raise it to ${wantedMax + RESERVED_DESCRIPTORS} (ulimit -Hn)`,
+      });
+    }
     this.#buffers = memory.pool("connections").charge(0, BUFFERS);
     this.#budgets = {
       memory,
@@ -214,7 +231,7 @@ export class ClientListener {
         limit: "connections",
         what: "client connections",
         advice:
-          "New connections are rejected at the limit. Raise --memory or the user's quota, or add nodes",
+          "New connections are rejected at the limit. Raise --memory, the limit on open files or the user's quota, or add nodes",
         max: this.#connectionsMax,
         use: () => this.#nearestLimit(),
       },

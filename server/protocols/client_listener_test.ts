@@ -140,6 +140,25 @@ Deno.test("ClientListener rejects a connection above the limit with `unavailable
   clients.close();
 });
 
+Deno.test("ClientListener keeps file descriptors back from clients", async () => {
+  for (const [openFilesMax, connections] of [[256, 128], [4096, 3072]] as const) {
+    const clock = new SimClock();
+    const logged: unknown[] = [];
+    const logger: Logger = {
+      ...silentLogger,
+      log: (_, __, fields) => logged.push(fields?.connections),
+    };
+    const clients = Array.from({ length: connections + 1 }, () => new FakeConnection());
+    const deps = { ...partsWith(clock, unavailableBroker("not needed"), { logger }), openFilesMax };
+    const listening = new ClientListener([listenerOf(clients)], deps);
+    assert.deepEqual(logged, [connections]);
+    listening.start();
+    await clock.runFor(1);
+    assert.deepEqual(clients.filter(({ isClosed }) => isClosed), [clients.at(-1)]);
+    listening.close();
+  }
+});
+
 Deno.test("ClientListener doesn't disconnect a client that reads a large response slowly", async () => {
   const clock = new SimClock();
   const bytesPerMs = 100;

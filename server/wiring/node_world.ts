@@ -23,6 +23,8 @@ export interface NodeWorld extends World, BucketWorld {
   segmentEvents?: SegmentEvents;
   /** Logs each change that a client makes to users, ACLs, topics and nodes (auth/audit_log.ts). */
   auditLogger?: Logger;
+  /** The process's limit on open files. Default: none. */
+  openFilesMax?: number;
   /** Starts a log cleaner thread. By default the cleaner runs on the node's thread. */
   startCleaner?: () => CleanerThread;
   /**

@@ -62,6 +62,9 @@ function systemErrorOf(error: unknown): string {
   const code = (error as { code?: unknown } | null)?.code;
   if (typeof code === "string") return code;
   const message = errorMessage(error);
+  // Deno duplicates a descriptor for each asynchronous call. If the process has none left, that
+  // call borrows the original, and synchronous calls fail with this message until it returns.
+  if (message === "file busy") return "EMFILE";
   // Deno sets a code only for common errors.
   const errno = /\(os error (\d+)\)/.exec(message)?.[1];
   return errno === undefined ? message : errnoName(Number(errno));

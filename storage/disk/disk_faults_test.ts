@@ -508,6 +508,48 @@ Deno.test({
 });
 
 testBackends(
+  "lets the library delay or reject appends while descriptors are short, and recover",
+  whyNoPrlimit,
+  (backend) =>
+    inTemporaryDirectory(async (dataDir) => {
+      const options = JSON.stringify({ dataDir, disableUring: backend === "file" });
+      const program = `
+        import * as fs from "node:fs";
+        import { Walrus } from ${JSON.stringify(import.meta.resolve("../../mod.ts"))};
+        const options = { ...${options}, log() {} };
+        let log = await Walrus.open(options);
+        const acknowledged = new Map(), open = [], errors = new Set();
+        const append = async (n) => {
+          const entry = new Uint8Array(n % 3 === 0 ? 300_000 : 100).fill(n);
+          acknowledged.set(await log.appendForTopic("t", entry), entry);
+        };
+        for (let n = 0; n < 30; n++) await append(n);
+        for (let n = 0; n < 100; n++) {
+          ${USE_ALL_DESCRIPTORS}
+          const calls = [log.readFrom("t", n % 30), append(n), log.readFrom("t", 0)];
+          for (const { reason } of await Promise.allSettled(calls)) errors.add(reason?.name);
+        }
+        for (const fd of open) fs.closeSync(fd);
+        for (let tries = 0; tries < 100 && await append(1).then(() => false, () => true); tries++) {
+          await new Promise((resolve) => setTimeout(resolve, 100));
+        }
+        await append(3);
+        await log.close();
+        log = await Walrus.open(options);
+        for (const [offset, entry] of acknowledged) {
+          const [{ payload }] = await log.readFrom("t", offset, { maxBytes: 0 });
+          if (Buffer.compare(payload, entry) !== 0) errors.add("lost");
+        }
+        await log.close();
+        console.log([...errors].filter((name) => name && name !== "DiskFullError").join());`;
+      const limit = "--nofile=256:256";
+      const { ok, text } = await run("prlimit", limit, Deno.execPath(), "eval", program);
+      assert(ok, text);
+      assert.equal(text, "");
+    }),
+);
+
+testBackends(
   "fails with NoSpace at a file size limit, and the process survives",
   whyNoLimit,
   (backend) =>
