@@ -519,21 +519,25 @@ testBackends(
         const options = { ...${options}, log() {} };
         let log = await Walrus.open(options);
         const acknowledged = new Map(), open = [], errors = new Set();
-        const append = async (n) => {
-          const entry = new Uint8Array(n % 3 === 0 ? 300_000 : 100).fill(n);
+        const append = async (n, length = 100) => {
+          const entry = new Uint8Array(length).fill(n);
           acknowledged.set(await log.appendForTopic("t", entry), entry);
         };
-        for (let n = 0; n < 30; n++) await append(n);
+        for (let n = 0; n < 30; n++) await append(n, 10_000);
+        await log.close();
+        log = await Walrus.open(options);
         for (let n = 0; n < 100; n++) {
           ${USE_ALL_DESCRIPTORS}
-          const calls = [log.readFrom("t", n % 30), append(n), log.readFrom("t", 0)];
+          // The small appends overlap reads of the same file. The large ones need a new file.
+          const reads = Array.from({ length: 30 }, (_, offset) => log.readFrom("t", offset));
+          const calls = [...reads, append(n, n < 90 ? 100 : 900_000)];
           for (const { reason } of await Promise.allSettled(calls)) errors.add(reason?.name);
         }
         for (const fd of open) fs.closeSync(fd);
         for (let tries = 0; tries < 100 && await append(1).then(() => false, () => true); tries++) {
           await new Promise((resolve) => setTimeout(resolve, 100));
         }
-        await append(3);
+        await append(3, 900_000);
         await log.close();
         log = await Walrus.open(options);
         for (const [offset, entry] of acknowledged) {
