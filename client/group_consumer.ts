@@ -189,6 +189,39 @@ export class GroupConsumer {
     if (this.#state.name === "processing") this.#state = FETCHING;
   }
 
+  /**
+   * Waits before a failed handler gets the current messages again. Heartbeats and the commits of
+   * earlier messages continue, and the wait doesn't count toward `maxProcessingMs`.
+   *
+   * @param signal Aborts when the assignment changes, or the loop ends.
+   * @returns Whether to call the handler again. If not, the loop goes on. It then yields the
+   * messages again if it keeps their partitions, unless the handler has committed them.
+   */
+  async awaitRetry(
+    messages: readonly Message[],
+    { pauseMs, signal }: { pauseMs: number; signal: AbortSignal },
+  ): Promise<boolean> {
+    const { clock, positionOf } = this.#options;
+    if (this.#state.name !== "processing") return false;
+    const isProcessed = ({ offset, partition }: Message) =>
+      offset < positionOf(partition).processedOffset;
+    // A second call would repeat the output of the transaction that has committed them.
+    if (messages.every(isProcessed)) return false;
+    this.#state = { name: "processing", messages, sinceMs: Infinity };
+    try {
+      await sleep(clock, pauseMs, signal);
+      while (this.needsPause(clock.nowMs())) await this.pause(signal);
+      signal.throwIfAborted();
+    } catch (error) {
+      if (!signal.aborted) throw error;
+      // ⛔ Once the loop goes on, it commits everything before these positions.
+      for (const message of messages) this.#rewindTo(message);
+      return false;
+    }
+    this.becomeProcessing(messages, clock.nowMs());
+    return true;
+  }
+
   /** Lets heartbeats and commits run. */
   async pause(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
@@ -254,6 +287,11 @@ export class GroupConsumer {
   /** Whether the coordinator has accepted the member, and has no partition for it. */
   get isSpare(): boolean {
     return this.#membership?.assigned?.length === 0;
+  }
+
+  /** Whether the loop marks a message as processed when the caller asks for the next one. */
+  get isAutomatic(): boolean {
+    return this.#offsets.isAutomatic;
   }
 
   /** Whether the loop joins its group. */
@@ -375,6 +413,9 @@ export class GroupConsumer {
             // their output.
             if (error instanceof OffsetMismatchError || isRetriedIn("transaction", error)) {
               for (const message of current) this.#rewindTo(message);
+              // The rebalance restarts each partition at the group's offset, if that has changed.
+              for (const { partition } of positions) offsets.owned.delete(partition);
+              this.#changed.abort();
             }
             throw error;
           }
@@ -382,12 +423,10 @@ export class GroupConsumer {
     };
   }
 
-  /** Restarts a partition at this message, or at the group's offset if that has changed. */
+  /** Marks this message and the later ones of its partition as not yielded. */
   #rewindTo({ offset, partition }: Message): void {
     const position = this.#options.positionOf(partition);
     position.offset = Math.max(position.processedOffset, Math.min(position.offset, offset));
-    this.#offsets.owned.delete(partition);
-    this.#changed.abort();
   }
 
   /**

@@ -15,7 +15,7 @@ import {
   UnknownTopicError,
 } from "./errors.ts";
 import { isRetriable } from "./http_transport.ts";
-import type { OffsetRange } from "./message_types.ts";
+import type { MessagePosition, OffsetRange } from "./message_types.ts";
 import { retry, type RetryOptions } from "./retry.ts";
 
 /** Interval between two reports of a lasting failure. */
@@ -126,6 +126,29 @@ export class LoopErrors {
 export function warn({ cause, message }: Error): void {
   // deno-lint-ignore no-console
   console.warn(`Walrus: ${message}`, ...cause instanceof Error ? [cause] : []);
+}
+
+/** Describes a failed handler of `each()`. The error also has the first message's position. */
+export function handlerError(
+  topic: string,
+  { cause, messages }: { cause: unknown; messages: readonly MessagePosition[] },
+): Error {
+  const { offset, partition } = messages[0]!;
+  const batch = messages.length === 1 ? "" : `${messages.length} messages, first `;
+  const text = `The handler of ${batch}${topic}/${partition}@${offset} failed: ${reasonOf(cause)}`;
+  return Object.assign(new ClientError(text, { cause }), { topic, partition, offset });
+}
+
+/**
+ * Converts a thrown value to a string. A handler can throw anything, including objects without
+ * `toString`.
+ */
+export function reasonOf(thrown: unknown): string {
+  try {
+    return String(thrown);
+  } catch {
+    return "the handler threw a value that can't be converted to a string";
+  }
 }
 
 /** Describes messages that were deleted before they were read. */

@@ -29,10 +29,17 @@ import type {
   SeekOptions,
   SeekPosition,
 } from "./queue_types.ts";
+import { reasonOf } from "./loop_errors.ts";
 import { type JobFailure, QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
 import { QUEUE } from "./signatures.ts";
-import { adaptToStreams, type StreamReader, streamWarning } from "./stream_adapters.ts";
+import {
+  adaptToStreams,
+  noticeOverlap,
+  overlapWarning,
+  type StreamReader,
+  streamWarning,
+} from "./stream_adapters.ts";
 
 const CONCURRENCY_MAX = 10_000;
 /** Maximum timer delay. The runtime fires longer timers immediately. */
@@ -119,14 +126,12 @@ export class Queue implements AsyncIterable<Job> {
   [Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
     const reader = this.#reader;
     this.#reader = null;
-    return untilReturned(({ signal }) =>
-      this.#loop(signal, {
-        hasBatches: false,
-        reader: () => reader,
-        next: (worker) => worker.next().then((running) => running === null ? [] : [running]),
-        valueOf: ([running]) => running!.taken.job,
-      })
-    );
+    return this.#openLoop({
+      hasBatches: false,
+      reader: () => reader,
+      next: (worker) => worker.next().then((running) => running === null ? [] : [running]),
+      valueOf: ([running]) => running!.taken.job,
+    });
   }
 
   /**
@@ -150,24 +155,32 @@ export class Queue implements AsyncIterable<Job> {
     validateRange("maxMessages", maxMessages, { min: 1, max: REQUEST_JOBS_MAX });
     const limits = { maxMessages, maxWaitMs: Math.min(maxWaitMs, DRAIN_MS_MAX) };
     let reader: StreamReader | null = null;
-    const loop = untilReturned(({ signal }) =>
-      this.#loop(signal, {
-        hasBatches: true,
-        reader: () => reader,
-        next: (worker) => worker.nextBatch(limits),
-        valueOf: (all) => all.map(({ taken }) => taken.job),
-      })
-    );
+    const loop = this.#openLoop({
+      hasBatches: true,
+      reader: () => reader,
+      next: (worker) => worker.nextBatch(limits),
+      valueOf: (all) => all.map(({ taken }) => taken.job),
+    });
     adaptToStreams(loop, { isRestartable: false, onReader: (noticed) => reader = noticed });
+    return loop;
+  }
+
+  #openLoop<T>(shape: LoopShape<T>): AsyncGenerator<T, void, undefined> {
+    let worker: QueueWorker | null = null;
+    const start = () =>
+      worker = this.#startWorker({ concurrency: 1, hasBatches: shape.hasBatches });
+    const loop = untilReturned(({ signal }) => this.#loop(signal, { ...shape, start }));
+    const warn = () => worker?.report(overlapWarning(`worker of ${this.#topic}`, "autoAccept"));
+    if (this.#options.autoAccept === undefined) noticeOverlap(loop, warn);
     return loop;
   }
 
   /** `returned` aborts when the program leaves the loop, also while the loop waits for a job. */
   async *#loop<T>(
     returned: AbortSignal,
-    { hasBatches, next, reader, valueOf }: LoopShape<T>,
+    { next, reader, start, valueOf }: LoopShape<T> & { start: () => QueueWorker },
   ): AsyncGenerator<T, void, undefined> {
-    const worker = this.#startWorker({ concurrency: 1, hasBatches });
+    const worker = start();
     returned.addEventListener("abort", () => worker.exit(LOOP_EXIT));
     const { autoAccept } = this.#options;
     const name = `worker of ${this.#topic}`;
@@ -350,18 +363,6 @@ export class Queue implements AsyncIterable<Job> {
     }, this.#options);
     workers.add(worker);
     return worker;
-  }
-}
-
-/**
- * Converts a thrown value to a string. A handler can throw anything, including objects without
- * `toString`.
- */
-function reasonOf(thrown: unknown): string {
-  try {
-    return String(thrown);
-  } catch {
-    return "the handler threw a value that can't be converted to a string";
   }
 }
 

@@ -225,6 +225,7 @@ export const CLIENT = {
 
 /** The signatures of `ConsumerLoop`, by method name. */
 export const LOOP = {
+  each: new Signature("each(async (message) => { … })", { handle: is.function }),
   commit: new Signature("commit(message), or commit([first, second])", {
     messages: rule("a message or an array of messages", (value) => [value].flat().every(isMessage)),
   }),

@@ -12,7 +12,8 @@
  * | RxJS's `from()` | the method `@@observable` (https://github.com/tc39/proposal-observable) |
  * | `pipeline()` of `node:stream` | the method `pipe` |
  *
- * `Readable.from()` makes the same calls as `for await`, so it can't be noticed.
+ * Other readers, such as p-map, call `next()` while an earlier call is pending, which `for await`
+ * never does. `Readable.from()` makes the same calls as `for await`, so it can't be noticed.
  *
  * @module
  */
@@ -82,6 +83,41 @@ function forward<T>(
       values.return().catch(warn);
     },
   };
+}
+
+/** Calls `onOverlap` the first time that `next()` is called while an earlier call is pending. */
+export function noticeOverlap(loop: AsyncGenerator<unknown>, onOverlap: () => void): void {
+  const next = loop.next.bind(loop);
+  let isPending = false;
+  const onSettled = () => {
+    isPending = false;
+  };
+  loop.next = () => {
+    if (isPending) {
+      loop.next = next;
+      onOverlap();
+    }
+    isPending = true;
+    const result = next();
+    // This callback is the first, so it runs before the program can ask for the next value.
+    result.then(onSettled, onSettled);
+    return result;
+  };
+}
+
+/** Returns the warning for {@link noticeOverlap}. `option` is `null` for a tail without a group. */
+export function overlapWarning(
+  name: string,
+  option: StreamWarningOptions["option"] | null,
+): ClientError {
+  const readAhead = option === null
+    ? ""
+    : "If a library such as p-map reads ahead, a stop or an error loses the messages that it " +
+      `holds. Use each() or batches(), or set ${option}: false. `;
+  return new ClientError(
+    `The program called next() of the ${name} while an earlier call was pending. ${readAhead}` +
+      "After a race with a timeout, await the same promise again, or its message is lost.",
+  );
 }
 
 /** Options of {@link streamWarning}. */

@@ -5,19 +5,32 @@
  * @module
  */
 
-import type { Clock } from "../world/clock.ts";
+import { Backoff } from "../world/backoff.ts";
+import { type Clock, sleep } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
 import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
-import { InvalidRequestError } from "./errors.ts";
+import { InvalidRequestError, UnknownTopicError } from "./errors.ts";
 import { FetchBuffer } from "./fetch_buffer.ts";
 import { parseTopicPartition } from "./message.ts";
 import type { MessagePosition, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
 import { GroupConsumer } from "./group_consumer.ts";
-import { LoopErrors, type Phase, trimmedError, unreadableError } from "./loop_errors.ts";
+import {
+  handlerError,
+  LoopErrors,
+  type Phase,
+  trimmedError,
+  unreadableError,
+} from "./loop_errors.ts";
 import type { Loop, RunningWorkers } from "./running_workers.ts";
 import { LOOP } from "./signatures.ts";
-import { adaptToStreams, type StreamReader, streamWarning } from "./stream_adapters.ts";
+import {
+  adaptToStreams,
+  noticeOverlap,
+  overlapWarning,
+  type StreamReader,
+  streamWarning,
+} from "./stream_adapters.ts";
 import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
 import type { ReceivedMessage } from "./received_message.ts";
 
@@ -29,6 +42,10 @@ const BATCH_MESSAGES_DEFAULT = 500;
 const DRAIN_MS = 30_000;
 /** An outage that is shorter than this is not reported. */
 const FAILOVER_MS = 3000;
+/** The pauses of `each()` after a failed handler. */
+const HANDLER_BACKOFF: Readonly<Backoff> = new Backoff({ minMs: 100, maxMs: 30_000 });
+/** Interval at which `each()` looks for a topic that doesn't exist yet. */
+const TOPIC_CHECK_MS = 1000;
 
 /**
  * The start in each partition: an offset, −n for the last n messages, or an array with one offset
@@ -60,9 +77,9 @@ export interface TailOptions {
    */
   maxProcessingMs?: number;
   /**
-   * Receives the errors after which the loop continues: an outage, a lost partition, and deleted
-   * messages (`OffsetOutOfRangeError`). If it throws, the loop ends with that error. Default: logs
-   * a warning.
+   * Receives the errors after which the loop continues: an outage, a lost partition, deleted
+   * messages (`OffsetOutOfRangeError`), and a failed handler of {@link ConsumerLoop.each}. If it
+   * throws, the loop ends with that error. Default: logs a warning.
    */
   onError?: (error: Error) => void;
   /**
@@ -107,6 +124,26 @@ export interface ConsumerLoop<T> extends AsyncGenerator<T, void, undefined> {
    * @throws {InvalidRequestError} if the loop has no group, or has not started.
    */
   commit(messages: MessagePosition | readonly MessagePosition[]): Promise<boolean>;
+  /**
+   * Calls `handle` for each message or batch, one call at a time, instead of a `for await` loop. It
+   * requires a group. A message counts as processed when `handle` has returned.
+   *
+   * If `handle` throws, **the message is never skipped**. `onError` gets a `ClientError` with the
+   * `cause`, and the `topic`, `partition` and `offset` of the first message. `handle` is called
+   * again after a pause, which doubles from 100 ms to 30 s. The member's other partitions wait too.
+   * To give up on a message, catch the error in `handle`.
+   *
+   * If the topic doesn't exist, it tells `onError` once, waits, and reads the topic from its start.
+   *
+   * @returns Resolves after `client.close()` or `signal`, when the running call has ended.
+   * @throws {InvalidRequestError} if the loop has no group, or has started.
+   * @throws {ServerError} if no retry can succeed, for example because the topic was deleted.
+   * @example
+   * ```ts ignore
+   * await client.tail("orders", { group: "billing" }).each((message) => bill(message.json()));
+   * ```
+   */
+  each(handle: (value: T) => unknown): Promise<void>;
 }
 
 /** Dependencies of a tail. */
@@ -144,6 +181,12 @@ export function batches(
 
 type LoopOptions = BatchOptions & { name: string; hasBatches: boolean };
 
+/** What the loop has last yielded. `signal` aborts when the assignment changes, or the loop ends. */
+interface Yielded {
+  readonly messages: ReceivedMessage[];
+  readonly signal: AbortSignal;
+}
+
 /** Owns the positions of one loop. */
 class Tail implements Loop {
   readonly #deps: TailDeps;
@@ -161,6 +204,10 @@ class Tail implements Loop {
   #poller: TopicPoller | null = null;
   /** The stream library that reads the loop, if one was noticed. */
   #reader: StreamReader | null = null;
+  /** How the program consumes the loop. `null` until it has started. */
+  #mode: "iterator" | "each" | null = null;
+  #yielded: Yielded | null = null;
+  #isClosed = false;
   #topicId = "";
   #finishing: Promise<void> | null = null;
   #onDrained = (): void => {};
@@ -186,9 +233,52 @@ class Tail implements Loop {
       if (this.#group !== null) return await this.#group.commitMessages(args.flat());
       throw new InvalidRequestError("commit() requires a loop that has a group, and has started.");
     };
-    const loop = Object.assign(untilReturned(() => this.#run(valueOf), this.#ending), { commit });
-    adaptToStreams(loop, { isRestartable: false, onReader: (reader) => this.#reader = reader });
-    return loop;
+    const values = untilReturned(() => this.#run(valueOf), this.#ending);
+    const each: ConsumerLoop<T>["each"] = async (...args) => {
+      LOOP.each.validate(args);
+      const [handle] = args;
+      await this.#each(values, (messages) => handle(valueOf(messages)));
+    };
+    adaptToStreams(values, { isRestartable: false, onReader: (reader) => this.#reader = reader });
+    if (this.#options.autoCommit === undefined) noticeOverlap(values, () => this.#warnOfOverlap());
+    return Object.assign(values, { commit, each });
+  }
+
+  /** See {@link ConsumerLoop.each}. */
+  async #each(
+    values: AsyncIterable<unknown>,
+    handle: (messages: ReceivedMessage[]) => unknown,
+  ): Promise<void> {
+    if (this.#options.group === undefined || this.#mode !== null) {
+      throw new InvalidRequestError(
+        "each() requires a loop that has a group, and has not started.",
+      );
+    }
+    this.#mode = "each";
+    // A rebalance can interrupt the attempts, so only a success resets this count.
+    let failures = 0;
+    const attempt = async ({ messages, signal }: Yielded): Promise<"done" | "again"> => {
+      try {
+        await handle(messages);
+        failures = 0;
+        return "done";
+      } catch (cause) {
+        this.#errors.report(handlerError(this.#topic, { cause, messages }));
+        failures++;
+        const pauseMs = HANDLER_BACKOFF.ceilingMs(failures);
+        return await this.#group!.awaitRetry(messages, { pauseMs, signal }) ? "again" : "done";
+      }
+    };
+    try {
+      for await (const _ of values) {
+        while (await attempt(this.#yielded!) === "again");
+      }
+    } catch (error) {
+      const wasStopped = this.#isClosed || this.#options.signal?.aborted;
+      if (this.#failure !== null || !wasStopped) throw error;
+      // Only the last commit has failed, so the next member repeats some messages.
+      this.#errors.report(error as Error);
+    }
   }
 
   stop(): void {
@@ -196,6 +286,7 @@ class Tail implements Loop {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.stop();
     if (this.#group === null) return;
     this.#group.endFlush(); // A program that closes after its loop has nothing more to commit.
@@ -208,6 +299,7 @@ class Tail implements Loop {
   async *#run<T>(valueOf: (messages: ReceivedMessage[]) => T): AsyncGenerator<T, void, undefined> {
     const { maxMessages = BATCH_MESSAGES_DEFAULT } = this.#options;
     const { closed, links } = this.#deps.consumer;
+    this.#mode ??= "iterator";
     closed.throwIfAborted();
     this.#deps.workers.add(this);
     const unlinkCaller = links.link(this.#ending, [this.#options.signal]);
@@ -234,6 +326,7 @@ class Tail implements Loop {
             const messages = buffer.take();
             if (messages.length === 0) continue;
             group?.becomeProcessing(messages, nowMs);
+            if (this.#mode === "each") this.#yielded = { messages, signal };
             yield valueOf(messages);
             group?.becomeFetching();
           }
@@ -271,6 +364,13 @@ class Tail implements Loop {
     const options = { name: `consumer of ${name}`, option: "autoCommit", value } as const;
     const warning = streamWarning(this.#reader, options);
     if (warning !== null) this.#errors.report(warning);
+  }
+
+  #warnOfOverlap(): void {
+    if (this.#group?.isAutomatic === false) return; // The program has begun to commit by itself.
+    const { group, name } = this.#options;
+    const option = group === undefined ? null : "autoCommit";
+    this.#errors.report(overlapWarning(`consumer of ${name}`, option));
   }
 
   /** Polls until a batch is due. Returns `false` if no message is left. */
@@ -341,13 +441,16 @@ class Tail implements Loop {
 
   async #begin(): Promise<void> {
     const { follow = true, from = "latest", group, name, topicId } = this.#options;
+    const isNewTopic = this.#mode === "each" && follow && await this.#awaitTopic();
     const positions = await this.#retry(async () => {
       const all = await this.#deps.consumer.offsets(name, group);
       this.#topicId = topicId ?? all[0]!.topicId;
       // ⛔ Apply `from` only if the group has no committed offset in any partition. Otherwise, a
       // partition without one was probably added since the group's last run. Read it from its
-      // start, because `"latest"` would skip its messages.
-      const start = all.some((each) => each.committedOffset !== null) ? "earliest" : from;
+      // start, because `"latest"` would skip its messages. The same goes for a topic that was
+      // created while the loop waited for it.
+      const hasCommits = all.some((each) => each.committedOffset !== null);
+      const start = hasCommits || isNewTopic ? "earliest" : from;
       return all.map((listed) => {
         const { committedOffset, partition } = listed;
         const offset = committedOffset ?? startOf(start, listed);
@@ -379,6 +482,21 @@ class Tail implements Loop {
     this.#signal.throwIfAborted();
     if (group !== undefined) this.#group = this.#openGroup(group);
     if (!follow) this.#findEndOffsets(positions).catch(this.#fail);
+  }
+
+  /** Waits until the topic exists. Returns whether it was missing. */
+  async #awaitTopic(): Promise<boolean> {
+    const { clock, consumer } = this.#deps;
+    const exists = () =>
+      consumer.offsets(this.#topic, undefined).then(() => true, (error) => {
+        if (error instanceof UnknownTopicError) return false;
+        throw error;
+      });
+    if (await this.#retry(exists)) return false;
+    const text = `The consumer of ${this.#topic} waits for that topic, which doesn't exist yet.`;
+    this.#errors.report(Object.assign(new UnknownTopicError(text), { code: "unknownTopic" }));
+    while (!await this.#retry(exists)) await sleep(clock, TOPIC_CHECK_MS, this.#signal);
+    return true;
   }
 
   #openGroup(group: string): GroupConsumer {
