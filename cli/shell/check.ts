@@ -14,6 +14,7 @@ import { EXIT, type Output } from "../common/mod.ts";
 import { advertisedAddressNote } from "./advertised_address.ts";
 import { alignedTable } from "./table.ts";
 import { pause } from "./signals.ts";
+import { quoteForShell } from "../../world/printable.ts";
 import { counted } from "../../world/units.ts";
 import { listOf } from "./lists.ts";
 
@@ -23,6 +24,8 @@ const POLL_MS = 500;
  * `--within`.
  */
 const PENDING_MS_MAX = 10_000;
+/** Maximum time for listing the groups. With more groups than that allows, none is reported. */
+const GROUPS_MS_MAX = 2000;
 
 /** Options of {@link checkCluster}. */
 export interface CheckOptions {
@@ -54,6 +57,8 @@ export async function checkCluster(
   const note = await advertisedAddressNote(client.address, { nodes });
   if (note !== null) problems.push(note);
   const isHealthy = problems.every(isNote);
+  // In an unhealthy cluster, the groups may wait for the cluster.
+  if (isHealthy) problems.push(...await stuckGroupNotes(client));
   const exitCode = isHealthy ? EXIT.ok : EXIT.failure;
   if (options.json) {
     output.out(`${printableJson(cluster)}\n`);
@@ -81,6 +86,22 @@ export async function checkCluster(
     output.out(`${output.paint("green", "OK")}   ${counts}: ${verdict}\n`);
   }
   return exitCode;
+}
+
+/** A stuck group is only a note, because it is no reason to keep a node running. */
+async function stuckGroupNotes(client: WalrusClient): Promise<ClusterProblem[]> {
+  const signal = AbortSignal.timeout(GROUPS_MS_MAX);
+  const http: WalrusClient["http"] = (request) => client.http(request, undefined, { signal });
+  const groups = await listOf({ http }, "groups", { hasTrend: true }).catch(() => []);
+  const stuck = groups.filter(({ problem }) => problem === "stuck");
+  if (stuck.length === 0) return [];
+  const name = quoteForShell(stuck[0]!.name);
+  const others = stuck.length === 1 ? "" : `, like ${counted(stuck.length - 1, "other group")}`;
+  return [{
+    severity: "note",
+    text: `group ${name} is stuck${others}`,
+    advice: `To find the message, run walrus cli groups describe ${name}`,
+  }];
 }
 
 /** Tells what a stop of one node of a healthy cluster would interrupt. */

@@ -1,7 +1,7 @@
 import { deepStrictEqual, rejects } from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import type { ClusterProblem } from "../../server/protocols/http/api.ts";
+import type { ClusterProblem, Group } from "../../server/protocols/http/api.ts";
 import { type Output, painterFor } from "../common/mod.ts";
 import { checkCluster, type CheckOptions } from "./check.ts";
 
@@ -16,11 +16,12 @@ const JOBS = [
 async function check(
   answers: (ClusterProblem[] | Error)[],
   withinMs = 0,
-  options: Partial<CheckOptions> = {},
+  { groups = [], ...options }: Partial<CheckOptions> & { groups?: Partial<Group>[] } = {},
 ): Promise<[code: number, said: string]> {
   const client = fake<WalrusClient>({
     address: null,
-    http: () => {
+    http: (request: string) => {
+      if (request.startsWith("GET /v1/groups")) return Promise.resolve({ groups, next: null });
       const problems = answers.shift()!;
       if (problems instanceof Error) return Promise.reject(problems);
       const nodes = [1, 2].map((id) => ({ id, version: "0.1.0", build: "1a2b" }));
@@ -49,6 +50,13 @@ Deno.test("checkCluster() prints problems, and fails unless they are only notes"
   deepStrictEqual(await check([[NOTE]]), [0, `NOTE t: may have lost messages. Look\n${HEALTHY}`]);
   const both = "BAD  node 2 is down. Start it\nNOTE t: may have lost messages. Look\n";
   deepStrictEqual(await check([[ERROR, NOTE]]), [1, both]);
+});
+
+Deno.test("checkCluster() notes a stuck group, and passes", async () => {
+  const groups = [{ name: "a", problem: null }, { name: "b c", problem: "stuck" }] as const;
+  const note =
+    "NOTE group 'b c' is stuck. To find the message, run walrus cli groups describe 'b c'\n";
+  deepStrictEqual(await check([[]], 0, { groups: [...groups] }), [0, note + HEALTHY]);
 });
 
 Deno.test("checkCluster() retries until the deadline", async () => {
