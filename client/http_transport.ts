@@ -248,6 +248,7 @@ export class HttpTransport {
   async #sendToAny<T>(request: HttpRequest, options: SendOptions<T>): Promise<T> {
     const { body, headers, signal, timeoutMs = this.#options.timeoutMs } = options;
     const { decode = jsonOf, isIdempotent = isRead(request) } = options;
+    if (this.#nodes.needsDiscovery) await this.#nodes.discover();
     signal?.throwIfAborted();
     const content = { body, headers: { ...this.#headers, ...headers } };
     const candidates = this.#nodes.candidates();
@@ -327,8 +328,9 @@ export class HttpTransport {
   ): Promise<HttpConnection> {
     const { clock, connectTimeoutMs, network } = this.#options;
     const timeoutMs = shouldProbe ? Math.min(connectTimeoutMs, requestMs) : connectTimeoutMs;
+    const address = await this.#nodes.locate(node);
     const open = async () =>
-      new HttpConnection(await network.connect(node.address, { timeoutMs }), clock);
+      new HttpConnection(await network.connect(address, { timeoutMs }), clock);
     const connection = await open();
     if (!shouldProbe) return connection;
     if (await connection.exchange(encodeRequest("GET /live", node, {}), { timeoutMs }) === null) {

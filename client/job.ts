@@ -18,7 +18,7 @@ import { type MessageJson, messageOfJson, ReceivedMessage } from "./received_mes
  *
  * Each of the three methods resolves to `true` if a node has confirmed the result that it asked
  * for. For example, `release()` after `accept()` resolves to `false`. Their promises never reject:
- * errors go to `QueueOptions.onError`. An argument of the wrong type throws a `TypeError`
+ * errors go to `QueueOptions.onError`. An invalid argument throws a `TypeError`
  * synchronously, and sends no result.
  */
 export interface Job extends ReceivedMessage {
@@ -36,6 +36,7 @@ export interface Job extends ReceivedMessage {
   accept(): Promise<boolean>;
   /**
    * Marks this attempt as failed. `delayMs` overrides the queue's backoff before the next attempt.
+   * A negative delay means now, and the maximum is a year.
    *
    * With `started: false`, it instead gives back a job that you haven't begun to process. No
    * delivery attempt is counted, and no backoff applies.
@@ -169,7 +170,7 @@ export function releasedResult(
 ): JobResult {
   // Round up, because a jittered delay can be fractional and nodes accept only integers.
   const fields = {
-    delayMs: delayMs && Math.ceil(delayMs),
+    delayMs: delayMs && Math.ceil(Math.max(0, delayMs)),
     reason: reason?.slice(0, REASON_CHARS_MAX),
     ...!started && { started },
   };

@@ -4,8 +4,10 @@
  * @module
  */
 
+import { isIP } from "node:net";
 import { type Address, type Connection, type Network, NetworkError } from "../world/network.ts";
-import { decryptIdentity, TlsDialer } from "../world/real/outbound_tls.ts";
+import { canDialIp, decryptIdentity, TlsDialer } from "../world/real/outbound_tls.ts";
+import { resolveHost } from "../world/real/resolve_host.ts";
 import { connectSocket } from "../world/real/socket_connection.ts";
 
 /** Maximum number of received bytes to buffer before applying backpressure. */
@@ -57,6 +59,21 @@ export class NodeNetwork implements Pick<Network, "connect"> {
     if (authorities === null) return await connectSocket(address, { ...options, tls: null });
     const tls = { authorities, ...this.#identity && { identity: loadIdentity(this.#identity) } };
     return await this.#dialer.connect(address, { ...options, tls });
+  }
+
+  /**
+   * Returns the addresses of a name that stands for several nodes. Returns none if the choice is
+   * better left to the runtime, or the lookup fails. `connect` then reports the reason.
+   */
+  async addressesOf(host: string, { timeoutMs }: { timeoutMs: number }): Promise<string[]> {
+    if (isIP(host) !== 0 || !canDialIp({ hasIdentity: this.#identity !== undefined })) return [];
+    const found = await new Promise<string[]>((resolve) => {
+      const timer = setTimeout(() => resolve([]), timeoutMs);
+      resolveHost(host).then(resolve, () => resolve([])).finally(() => clearTimeout(timer));
+    });
+    const ips = [...new Set(found)];
+    // One address of each family, as `localhost` has, is one node.
+    return ips.length > new Set(ips.map(isIP)).size ? ips : [];
   }
 }
 

@@ -12,6 +12,7 @@
 import { type Clock, sleep } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
 import { InvalidRequestError, ServerError } from "./errors.ts";
+import type { AbortLinks } from "./abort_links.ts";
 import type { HttpRequest, HttpTransport } from "./http_transport.ts";
 import type { Job, RunningJob } from "./job.ts";
 import {
@@ -58,6 +59,7 @@ export interface QueueDeps {
    */
   readonly http: <T>(request: HttpRequest, body?: unknown) => Promise<T>;
   readonly workers: RunningWorkers;
+  readonly links: AbortLinks;
   readonly clock: Clock;
   /** The client's request timeout. */
   readonly timeoutMs: number;
@@ -356,6 +358,7 @@ export class Queue implements AsyncIterable<Job> {
     const worker = new QueueWorker({
       topic: this.#topic,
       requests: this.#requests,
+      links: this.#deps.links,
       total: this.#total,
       clock,
       timeoutMs,

@@ -26,6 +26,7 @@
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { ClientError, ForbiddenError, JobError, UnknownTopicError } from "./errors.ts";
+import type { AbortLinks } from "./abort_links.ts";
 import { Acknowledger } from "./acknowledger.ts";
 import {
   ACCEPTED,
@@ -74,6 +75,7 @@ const POSTPONE_MS = 10_000;
 export interface QueueWorkerDeps {
   readonly topic: string;
   readonly requests: QueueRequests;
+  readonly links: AbortLinks;
   readonly clock: Clock;
   /** The client's request timeout. */
   readonly timeoutMs: number;
@@ -132,7 +134,7 @@ export class QueueWorker {
   #progressMs = 0;
   /** Why the loop has exited, if it was by `break` or an exception. */
   #exit: JobFailure | null = null;
-  #hasWarnedOfLateAccept = false;
+  readonly #reportedLateResults = new Set<string>();
   #isTaking = false;
   #isInitialized = false;
   /** Suspends `acquire` requests until the timer fires, or until the last of `jobs` finishes. */
@@ -173,19 +175,19 @@ export class QueueWorker {
       },
       onRejected: (error) => this.#fail(error),
     });
-    const { signal } = options;
-    const stop = () => this.#interrupt();
+    const aborted = new AbortController();
+    const unlink = deps.links.link(aborted, [options.signal]);
     this.drained = new Promise((resolve) =>
       this.#onDrained = () => {
-        signal?.removeEventListener("abort", stop);
+        unlink();
         this.#leases.stop();
         this.#watchdog.stop();
         this.#grace?.cancel();
         resolve();
       }
     );
-    signal?.addEventListener("abort", stop);
-    if (signal?.aborted) stop();
+    if (aborted.signal.aborted) this.#interrupt();
+    else aborted.signal.addEventListener("abort", () => this.#interrupt());
   }
 
   /** Waits for a job, or returns `null` when the worker stops. Pass each job to {@link finish}. */
@@ -570,9 +572,12 @@ export class QueueWorker {
 
   #reportLateResult(taken: AcquiredJob, result: JobResult): void {
     // Such an accept has changed nothing, so one warning is enough. Any other result is lost.
-    if (result === ACCEPTED && taken.decider === "autoAccept") {
-      if (this.#hasWarnedOfLateAccept) return;
-      this.#hasWarnedOfLateAccept = true;
+    const isHarmless = result === ACCEPTED && taken.decider === "autoAccept";
+    // A program's `onError` gets each lost result. The default would only repeat its advice.
+    if (isHarmless || this.#options.onError === undefined) {
+      const kind = `${result.action} after ${taken.decider}`;
+      if (this.#reportedLateResults.has(kind)) return;
+      this.#reportedLateResults.add(kind);
     }
     this.#errors.report(lateResultError(taken, result));
   }

@@ -21,6 +21,7 @@ import type { HttpOptions } from "./http_transport.ts";
 import type { ClientTls } from "./node_network.ts";
 import type { JobBatchOptions, QueueOptions, RetrySettings } from "./queue_options.ts";
 import type { SeekOptions } from "./queue_types.ts";
+import { DELAY_MS_MAX } from "./message.ts";
 
 const topic = is.string;
 const addresses = rule(
@@ -258,7 +259,10 @@ export const QUEUE = {
 export const JOB = {
   release: new Signature("release({ delayMs, reason })", {
     options: optionsOf({
-      delayMs: rule("a finite number", Number.isFinite),
+      delayMs: rule(
+        "milliseconds, up to a year",
+        (value) => Number.isFinite(value) && Number(value) <= DELAY_MS_MAX,
+      ),
       reason: is.string,
       started: is.boolean,
     }),

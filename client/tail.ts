@@ -181,7 +181,7 @@ export function batches(
 
 type LoopOptions = BatchOptions & { name: string; hasBatches: boolean };
 
-/** What the loop has last yielded. `signal` aborts when the assignment changes, or the loop ends. */
+/** The last value of the loop. `signal` aborts when the assignment changes, or the loop ends. */
 interface Yielded {
   readonly messages: ReceivedMessage[];
   readonly signal: AbortSignal;

@@ -11,6 +11,12 @@ export interface Address {
   port: number;
 }
 
+/** The target of an outgoing connection. */
+export interface DialAddress extends Address {
+  /** The address of `host` to connect to, if it has several. TLS still verifies `host`. */
+  ip?: string;
+}
+
 /**
  * One established byte stream. It allows one read and one write at a time.
  *

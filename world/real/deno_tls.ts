@@ -7,8 +7,8 @@
 
 import { X509Certificate } from "node:crypto";
 import {
-  type Address,
   type Connection,
+  type DialAddress,
   formatAddress,
   NetworkError,
   networkErrorOf,
@@ -28,7 +28,7 @@ import { networkErrorFrom } from "./tcp_network.ts";
  * @throws {NetworkError}
  */
 export function connectDenoTls(
-  address: Address,
+  address: DialAddress,
   { timeoutMs, tls }: { timeoutMs: number; tls: TlsOptions },
 ): Promise<DenoTlsConnection> {
   const remote = formatAddress(address);
@@ -59,7 +59,7 @@ export function connectDenoTls(
 }
 
 async function openSocket(
-  { host: hostname, port }: Address,
+  { host: hostname, ip = hostname, port }: DialAddress,
   tls: TlsOptions,
   signal: AbortSignal,
 ): Promise<Deno.TlsConn> {
@@ -70,7 +70,7 @@ async function openSocket(
   };
   // Only `connectTls` takes a client certificate, but it has no socket options.
   if (tls.identity) return await Deno.connectTls({ ...options, ...tls.identity, port });
-  const tcp = await Deno.connect({ hostname, port, signal });
+  const tcp = await Deno.connect({ hostname: ip, port, signal });
   try {
     tcp.setNoDelay(true);
     tcp.setKeepAlive(true);

@@ -9,6 +9,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import {
   type Address,
   type Connection,
+  type DialAddress,
   formatAddress,
   NetworkError,
   type OutboundTls,
@@ -31,11 +32,11 @@ export class TlsDialer {
 
   /** Connects, and lets the runtime's TLS library verify the server. @throws {NetworkError} */
   async connect(
-    address: Address,
+    address: DialAddress,
     options: SocketOptions & { tls: TlsOptions },
   ): Promise<Connection> {
     if (!("Deno" in globalThis)) return await connectSocket(address, options);
-    const name = formatAddress(address);
+    const name = formatAddress({ ...address, host: address.ip ?? address.host });
     if (this.#silentAddresses.has(name)) await probe(address, options);
     this.#silentAddresses.delete(name);
     try {
@@ -75,6 +76,16 @@ export class TlsDialer {
       );
     }
   }
+}
+
+/**
+ * Whether a connection can use `DialAddress.ip`. Deno can't send a client certificate to an address
+ * and verify a name. And a program that may connect only to certain names may not connect to their
+ * addresses.
+ */
+export function canDialIp({ hasIdentity }: { hasIdentity: boolean }): boolean {
+  if (!("Deno" in globalThis)) return true;
+  return !hasIdentity && Deno.permissions.querySync({ name: "net" }).state === "granted";
 }
 
 /**

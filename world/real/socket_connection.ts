@@ -7,8 +7,8 @@
 import { connect, isIP, type Socket } from "node:net";
 import { checkServerIdentity, connect as connectTls } from "node:tls";
 import {
-  type Address,
   type Connection,
+  type DialAddress,
   formatAddress,
   NetworkError,
   networkErrorOf,
@@ -72,12 +72,17 @@ export interface SocketOptions {
  * @throws {NetworkError} on any failure, including an untrusted certificate or a host name
  * mismatch.
  */
-export function connectSocket(address: Address, options: SocketOptions): Promise<Connection> {
+export function connectSocket(address: DialAddress, options: SocketOptions): Promise<Connection> {
   const { timeoutMs, unreadBytesMax, tls } = options;
   const action = `Can't connect to ${formatAddress(address)}`;
   return new Promise((resolve, reject) => {
     const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
-    const tcp = connect({ ...address, noDelay: true, ...keepAlive });
+    const tcp = connect({
+      host: address.ip ?? address.host,
+      port: address.port,
+      noDelay: true,
+      ...keepAlive,
+    });
     const socket = tls === null ? tcp : securedSocket(tcp, address.host, tls);
     const timer = setTimeout(() => {
       tcp.destroy();

@@ -1,6 +1,8 @@
 /** Who gives a job its result: the loop, the program, or the time limit. */
 
 import assert from "node:assert/strict";
+import { getEventListeners } from "node:events";
+import { mock } from "node:test";
 import type { Job, JobError } from "../../../client/mod.ts";
 import { numberOf, workerCluster } from "./workers.ts";
 
@@ -26,6 +28,35 @@ Deno.test("A result after the automatic accept is false, and the error names the
   assert.deepEqual(await run(Promise.all(results)), [false, false, true, true]);
   assert.deepEqual(errors.map(({ outcome }) => outcome), ["ignored", "ignored", "ignored"]);
   for (const { message } of errors) assert.match(message, /autoAccept: false/);
+  finish();
+});
+
+Deno.test("A bad argument of a result fails only that call", async () => {
+  const { errors, finish, queue, run } = await withJobs(5);
+  const results = [
+    (job: Job) => job.release({ delayMs: -3.5 }),
+    (job: Job) => job.release({ delayMs: 400 * 86_400_000 }),
+    (job: Job) => job.release({ delayMs: 1.5, reason: "\0\ud800", started: false }),
+    // The worker cuts this reason within a surrogate pair.
+    (job: Job) => job.reject(`a${"😀".repeat(200)}`),
+  ];
+  const report = await run(queue({ follow: false }).each((job) => results.shift()?.(job)));
+  assert.partialDeepStrictEqual(report, { released: 2, returned: 1, rejected: 1, unconfirmed: 0 });
+  assert.deepEqual(errors.map(({ cause }) => (cause as Error).name), ["TypeError"]);
+  finish();
+});
+
+Deno.test("Workers share one listener of their signal, and log a repeated warning once", async () => {
+  const { client, finish, run } = await withJobs(4);
+  const { signal } = new AbortController();
+  const queue = client.queue("mails", "senders", { follow: false, signal });
+  const working = [1, 2, 3].map(() => Array.fromAsync(queue));
+  assert.equal(getEventListeners(signal, "abort").length, 1);
+  const all = await run(Promise.all(working));
+  const warn = mock.method(console, "warn", () => {});
+  for (const job of all.flat()) job.release();
+  warn.mock.restore();
+  assert.equal(warn.mock.callCount(), all.filter(({ length }) => length > 0).length);
   finish();
 });
 

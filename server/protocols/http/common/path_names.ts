@@ -10,7 +10,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
-import { assert } from "../../../../world/mod.ts";
+import { assertLocal } from "../../../../world/mod.ts";
 import { invalidRequest } from "./problems.ts";
 
 /** A byte order mark is part of a name. */
@@ -24,7 +24,7 @@ export function freeNameOf(params: z.ZodObject | undefined): string | undefined 
   const names = Object.entries(params?.shape ?? {})
     .filter(([, schema]) => schema instanceof z.ZodString && schema.format === null)
     .map(([name]) => name);
-  assert(names.length <= 1, "a route has at most one free name, which `encoding` refers to");
+  assertLocal(names.length <= 1, "a route has at most one free name, which `encoding` refers to");
   return names[0];
 }
 
