@@ -9,7 +9,7 @@ import { apiPath } from "../../client/api_path.ts";
 import { ServerError } from "../../client/errors.ts";
 import { decodeJsonBytes } from "../../client/json_bytes.ts";
 import type { KeyPage, Message } from "../../server/protocols/http/api.ts";
-import { EXIT, UsageError } from "../common/mod.ts";
+import { EXIT, FailureError, UsageError } from "../common/mod.ts";
 import {
   addFormatFlags,
   type FormatFlags,
@@ -44,11 +44,26 @@ export function lookupCommand(deps: ShellDeps): Command {
         return EXIT.ok;
       } catch (error) {
         if (!(error instanceof ServerError) || error.code !== "unknownKey") throw error;
+        if (isJsonUnread(error, { key, path }) && await isDecoding(client, {})) {
+          throw new FailureError(
+            "This node can't search for a key's JSON that has special characters, such as a " +
+              "slash: upgrade all nodes to 0.6.1 or later.",
+          );
+        }
         deps.warn(error.message);
         return EXIT.empty;
       }
     },
   );
+}
+
+/**
+ * A node of 0.6.0 doesn't decode base64url before it searches for a key's JSON, so it misses a key
+ * with a schema. Its error then has the encoded text in place of the key.
+ */
+function isJsonUnread(error: ServerError, { key, path }: { key: string; path: string }): boolean {
+  const encoded = /([\w-]+)\?.*encoding=base64url/.exec(path)?.[1];
+  return encoded !== undefined && /^\s*["[{]/.test(key) && error.message.includes(encoded);
 }
 
 function decodeMessage(
