@@ -44,6 +44,8 @@ const TIME_BYTES_MAX = 80;
 const NANOS_PER_MS = 1_000_000n;
 const DELIVER_AFTER_BYTES = new TextEncoder().encode(DELIVER_AFTER);
 const DECODER = new TextDecoder();
+/** A byte order mark is part of a queue's name. */
+const NAME_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** A message's key and value, followed by the name and value of each header. */
 type Fields = readonly (Uint8Array | null)[];
@@ -52,7 +54,7 @@ type Fields = readonly (Uint8Array | null)[];
 export function isForOtherQueue([, , name, value]: Fields, queue: string): boolean {
   return name?.length === TARGET_QUEUE_HEADER.length &&
     DECODER.decode(name) === TARGET_QUEUE_HEADER &&
-    !!value && DECODER.decode(value) !== queue;
+    !!value && NAME_DECODER.decode(value) !== queue;
 }
 
 /**

@@ -1,5 +1,10 @@
 import assert from "node:assert/strict";
-import { DELIVER_AFTER, deliverAfterIn } from "./control_headers.ts";
+import {
+  DELIVER_AFTER,
+  deliverAfterIn,
+  isForOtherQueue,
+  TARGET_QUEUE_HEADER,
+} from "./control_headers.ts";
 
 const NOW_MS = Date.parse("2027-01-01T00:00:00Z");
 const DUE_MS = Date.parse("2027-01-31T08:00:00Z");
@@ -46,4 +51,10 @@ Deno.test("deliverAfterIn() returns the reason for an invalid timestamp", () => 
 Deno.test("deliverAfterIn() uses the latest of several headers", () => {
   assert.equal(parse(`${NOW_MS}`, `${DUE_MS}`, `${NOW_MS}`), DUE_MS);
   assert.equal(typeof parse(`${NOW_MS}`, "soon"), "string");
+});
+
+Deno.test("isForOtherQueue() tells apart two names that differ in a byte order mark", () => {
+  const header = [TARGET_QUEUE_HEADER, "\ufeffq"].map((text) => new TextEncoder().encode(text));
+  assert.equal(isForOtherQueue([null, null, ...header], "\ufeffq"), false);
+  assert.equal(isForOtherQueue([null, null, ...header], "q"), true);
 });
