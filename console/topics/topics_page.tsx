@@ -74,7 +74,9 @@ export function TopicsPage(
       whenEmpty={canDescribeAll
         ? (
           <Empty title="No topics yet">
-            <p>A topic is created when a client first produces to it, or with the button above.</p>
+            <p>
+              Create a topic with the button above. By default, a Kafka producer also creates one.
+            </p>
           </Empty>
         )
         : <NoAccess what="topics" />}
