@@ -173,6 +173,7 @@ export class Walrus implements AsyncDisposable {
       directory: namespace === undefined ? dataDir : `${dataDir}/${directoryNameOf(namespace)}`,
       disableNativeIo: disableUring,
       prefersPageCache,
+      mayBlock: true,
     });
     const clock = new RealClock();
     const logger = new LineLogger({ threshold: "warn", sink: log, clock });

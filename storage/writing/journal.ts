@@ -92,6 +92,8 @@ export class Journal {
   #blocks: BlockWrite[] = [];
   /** The extent that new frames go to. */
   #extent: Extent | null = null;
+  /** Whether the current commit has only appends that need no sync. Zeroes would just slow it. */
+  #isUnsynced = false;
 
   constructor(
     store: StoreDeps,
@@ -155,6 +157,7 @@ export class Journal {
     { hasAppends }: { hasAppends: boolean },
   ): number[] {
     this.#buffer.settle();
+    this.#isUnsynced = data.length > 0 && data.every(({ log }) => log.durability !== "each");
     const frames = this.#plan(records, data);
     const next = this.#ensureCapacity(frames, hasAppends ? RECORDS_RESERVE_BYTES : 0);
     const journaled: number[] = [];
@@ -317,7 +320,8 @@ export class Journal {
       });
     }
     this.#blocks = [];
-    if (last !== null) zeroAhead(extent, last, this.#store.limits.zeroAheadBytes);
+    if (last === null || this.#isUnsynced) return;
+    zeroAhead(extent, last, this.#store.limits.zeroAheadBytes);
   }
 }
 
