@@ -7,6 +7,15 @@
  * doesn't depend on sync latency. Any other request waits for all earlier ones and observes their
  * effects. Most Produce requests contain a single batch and use a fast path (`single_produce.ts`).
  *
+ * A stopping node first redirects its clients to other nodes, and then ends their sessions:
+ *
+ * | state | meaning | next |
+ * | ----- | ------- | ---- |
+ * | `open` | Serves requests. | `interrupted`, `draining`, `finishing` |
+ * | `interrupted` | The current request predates the redirect, so it doesn't wait for data. The next request other than Produce does. | `open`, `draining`, `finishing` |
+ * | `draining` | Finishes as soon as no Produce request is in flight. No other request runs before then. | `finishing` |
+ * | `finishing` | Reads no more, ends all waits, and closes after its last response. A failed or revoked login leads here too. | |
+ *
  * @module
  */
 
@@ -95,6 +104,9 @@ const OVERSIZED_PRODUCE_BYTES_MAX = 1024 * 1024 * 1024;
 const VERSION_HINT = " The client may be pinned to an old Kafka version, for example by " +
   "broker.version.fallback. Remove that setting, or upgrade the client";
 
+/** See the table at the top of this file. */
+type State = "open" | "interrupted" | "draining" | "finishing";
+
 /**
  * Owns the state of one Kafka connection. The client listener calls `run`, which returns when the
  * connection closes.
@@ -133,11 +145,7 @@ export class KafkaSession implements Session {
   /** True from a read until its last request is handled. */
   #isServing = false;
   #isReadingOversized = false;
-  #isFinishing = false;
-  /** Whether to shut down as soon as no Produce request is in flight. */
-  #finishesWhenIdle = false;
-  /** Whether the current request must not wait for data, because it predates the redirect. */
-  #isInterrupted = false;
+  #state: State = "open";
   /** Whether the client was ever authenticated or allowed anonymous access. */
   #wasServed = false;
   /** The error that caused the node to close the connection. */
@@ -230,7 +238,7 @@ export class KafkaSession implements Session {
     const { connection } = this.#client;
     try {
       await this.#serveReads();
-      if (connection.flow.isWaiting && !this.#isFinishing) await this.#probeSender();
+      if (connection.flow.isWaiting && this.#state !== "finishing") await this.#probeSender();
       await this.#flushResponses();
       if (this.#login.hasFailed) await this.#awaitClose();
     } catch (error) {
@@ -239,7 +247,7 @@ export class KafkaSession implements Session {
     } finally {
       this.#wait?.cancel();
       this.#fetchSession?.close();
-      this.#shareSessions?.close({ isGraceful: this.#isFinishing });
+      this.#shareSessions?.close({ isGraceful: this.#state === "finishing" });
       connection.close();
       this.#responses.discard();
       this.#retained.release();
@@ -266,7 +274,7 @@ export class KafkaSession implements Session {
   };
 
   finish(): void {
-    this.#isFinishing = true;
+    this.#state = "finishing";
     this.#wait?.cancel();
     if (this.#isServing) return;
     const reads = this.#reads;
@@ -280,7 +288,7 @@ export class KafkaSession implements Session {
 
   onRedirecting(): void {
     this.#redirects.restartTurns();
-    this.#isInterrupted = true;
+    if (this.#state === "open") this.#state = "interrupted";
     this.#wait?.cancel();
   }
 
@@ -289,8 +297,9 @@ export class KafkaSession implements Session {
    * 0.1 s backoff.
    */
   finishWhenIdle(): void {
-    this.#finishesWhenIdle = true;
-    if (this.#inFlight === 0 && !this.#isFinishing) this.finish();
+    if (this.#state === "finishing") return;
+    if (this.#inFlight === 0) this.finish();
+    else this.#state = "draining";
   }
 
   /**
@@ -298,7 +307,7 @@ export class KafkaSession implements Session {
    * completed requests.
    */
   end(): void {
-    if (this.#isLoggedOut && !this.#isFinishing) this.finish();
+    if (this.#isLoggedOut && this.#state !== "finishing") this.finish();
     else this.#client.connection.close();
   }
 
@@ -349,7 +358,7 @@ export class KafkaSession implements Session {
    */
   async #serveReads(): Promise<void> {
     const { scheduler } = this.#client.budgets;
-    for (let status: FrameStatus = "more"; !this.#isFinishing;) {
+    for (let status: FrameStatus = "more"; this.#state !== "finishing";) {
       const reserving = this.#largeRequest.begin(this.#reader);
       if (reserving !== undefined) await reserving;
       const count = await (this.#pendingRead ?? this.#client.connection.read(this.#reader.space()));
@@ -471,9 +480,17 @@ export class KafkaSession implements Session {
     // reserving memory for the response, so that none is held during the wait. A large request does
     // hold the memory for its own bytes, and is disconnected if other clients need that.
     const delay = apiOf(frame)?.isLookup ? connection.awaitLookup(lengthBytes) : undefined;
-    const request = delay?.then(() => this.#admitAndDecode(frame)) ?? this.#admitAndDecode(frame);
-    if (!(request instanceof Promise)) return this.#serveDecoded(request, lengthBytes);
-    return request.then((decoded) => this.#serveDecoded(decoded, lengthBytes));
+    if (delay === undefined) return this.#serveFrame(frame);
+    return delay.then(() => this.#serveFrame(frame));
+  }
+
+  #serveFrame(frame: Uint8Array): Promise<void> | undefined {
+    const { length } = frame;
+    const request = this.#admitAndDecode(frame);
+    if (request instanceof Promise) {
+      return request.then((decoded) => this.#serveDecoded(decoded, length));
+    }
+    return this.#serveDecoded(request, length);
   }
 
   /**
@@ -490,7 +507,8 @@ export class KafkaSession implements Session {
     // delay other clients.
     const estimate = estimateOf(frame, budgets.partitionCount(null));
     const admitted = access.mustLogIn ? undefined : this.#memoryGate.begin(estimate);
-    return admitted?.then(() => this.#runSteps(steps)) ?? this.#runSteps(steps);
+    if (admitted === undefined) return this.#runSteps(steps);
+    return admitted.then(() => this.#runSteps(steps));
   }
 
   #serveDecoded(request: Request | null, lengthBytes: number): Promise<void> | undefined {
@@ -515,7 +533,7 @@ export class KafkaSession implements Session {
   }
 
   async #handleAfterProduces(request: Request): Promise<void> {
-    this.#isInterrupted = false;
+    if (this.#state === "interrupted") this.#state = "open";
     this.#redirects.hasNegotiated ||= request.api === "ApiVersions";
     if (this.#inFlight > 0) await this.#awaitInFlight();
     await this.#handle(request);
@@ -651,7 +669,7 @@ export class KafkaSession implements Session {
     this.#inFlightBytes -= lengthBytes;
     this.#nextCompletion?.resolve();
     this.#nextCompletion = null;
-    if (this.#finishesWhenIdle) this.finishWhenIdle();
+    if (this.#state === "draining" && this.#inFlight === 0) this.finish();
   }
 
   async #handle(request: Request): Promise<void> {
@@ -690,7 +708,7 @@ export class KafkaSession implements Session {
       if (isLookup) this.#client.connection.countLookup(lengthOf(slices));
       respond(slices, buffers);
       if (isQuotaExempt) this.#client.connection.beginExemption();
-      if (this.#login.hasFailed) this.#isFinishing = true;
+      if (this.#login.hasFailed) this.#state = "finishing";
     } catch (error) {
       buffers.release();
       if (this.#isLoggedOut && !isBug(error)) return this.finish();
@@ -758,7 +776,7 @@ export class KafkaSession implements Session {
   }
 
   get #mustEndWaits(): boolean {
-    return this.#isFinishing || this.#isInputClosed || this.#isInterrupted;
+    return this.#state !== "open" || this.#isInputClosed;
   }
 
   async #waitFor(dataWait: DataWait): Promise<void> {
