@@ -65,9 +65,8 @@ function panel(
 function section(workload: Workload, index: number): string[] {
   const { metric, servers, shape, title } = workload;
   const seconds = SERVERS.map(({ id }) => servers[id]![VALUES.seconds]!);
-  const turns = `${seconds[0]!.length} turns of at least ${
-    Math.floor(Math.min(...seconds.flat()))
-  } s`;
+  const turnSeconds = Math.floor(Math.min(...seconds.flat()));
+  const turns = `${seconds[0]!.length} turns of at least ${turnSeconds} s`;
   return [
     `<g transform="translate(0 ${index * WORKLOAD_PX})">`,
     text(title, { x: MARGIN_PX, y: 29, style: "title" }),

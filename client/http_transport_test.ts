@@ -20,9 +20,8 @@ async function benchWith(response: string): Promise<{ bench: Bench; client: Walr
 }
 
 function problem(status: number, detail: string): string {
-  return `HTTP/1.1 ${status} Problem\r\nContent-Type: application/problem+json\r\n\r\n${
-    JSON.stringify({ status, detail })
-  }`;
+  const problemJson = JSON.stringify({ status, detail });
+  return `HTTP/1.1 ${status} Problem\r\nContent-Type: application/problem+json\r\n\r\n${problemJson}`;
 }
 
 Deno.test("WalrusClient.http() sends credentials and a body that a standard HTTP server can parse", async () => {

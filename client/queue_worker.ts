@@ -245,9 +245,8 @@ export class QueueWorker {
     const failed = all.filter(({ taken }) => !taken.hasResult || "cause" in failure);
     if (failed.length === 0) return;
     const jobs = failed.map(({ taken }) => taken.job);
-    const message = `Attempt ${jobs[0]!.attempt} of ${
-      describeJobs(jobs)
-    } failed: ${failure.reason}`;
+    const subject = describeJobs(jobs);
+    const message = `Attempt ${jobs[0]!.attempt} of ${subject} failed: ${failure.reason}`;
     this.#errors.report(new JobError(message, { jobs, outcome: "failed", cause: failure.cause }));
   }
 

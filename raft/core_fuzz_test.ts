@@ -124,8 +124,9 @@ Deno.test("RaftCore survives any sequence of well-formed messages", async () => 
         let term = 0;
         for (const step of steps) {
           if ("message" in step) core.step(step.message);
-          else if ("ticks" in step) { for (let i = 0; i < step.ticks; i++) core.tick(); }
-          else if ("propose" in step) core.propose(Array(step.propose).fill(new Uint8Array(3)));
+          else if ("ticks" in step) {
+            for (let i = 0; i < step.ticks; i++) core.tick();
+          } else if ("propose" in step) core.propose(Array(step.propose).fill(new Uint8Array(3)));
           else if ("wins" in step) win(core);
           if (core.role === "leader") leaders++;
           drain(core, !("sync" in step) || step.sync);

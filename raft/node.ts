@@ -708,7 +708,9 @@ export class RaftNode {
    */
   #sendWhenDurable(messages: readonly Message[]): void {
     const send = () => {
-      if (!this.#stopped) { for (const message of messages) this.#send(message); }
+      if (!this.#stopped) {
+        for (const message of messages) this.#send(message);
+      }
     };
     if (this.#lastWrite === null) send();
     else this.#lastWrite.then(send, () => {});

@@ -87,7 +87,9 @@ Deno.test("RaftNode on the real store preserves acknowledged commands across pow
       await group.clock.runFor(group.random.below(700));
       const pick = group.random.below(8);
       if (pick < 3) group.powerOff(pick + 1);
-      else if (pick === 3) { for (const id of [1, 2, 3]) group.powerOff(id); }
+      else if (pick === 3) {
+        for (const id of [1, 2, 3]) group.powerOff(id);
+      }
       await group.clock.runFor(group.random.below(600));
       for (const { id, node } of group.members) {
         if (node === null && group.random.below(4) > 0) await group.powerOn(id);

@@ -189,12 +189,14 @@ export class RunningNode implements Node {
     this.#machine.follow((applied) => {
       const { index, state } = this.#machine;
       if (applied === null) events?.emit(restoreEvent(index, state));
-      else {events?.emit({
+      else {
+        events?.emit({
           kind: "learn",
           index,
           command: applied.command,
           isDone: applied.outcome.ok,
-        });}
+        });
+      }
     });
     this.#access = new NodeAccess({
       config,

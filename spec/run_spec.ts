@@ -102,10 +102,9 @@ async function main(args: string[]): Promise<number> {
   };
   await Promise.all(Array.from({ length: optionOf(args, "jobs") ?? 1 }, runSome));
   const minutes = ((performance.now() - startMs) / 60_000).toFixed(0);
+  const passedCount = models.length - failures;
   print(
-    `\n${
-      models.length - failures
-    } of ${models.length} as expected, in ${minutes} min; load ${loadText()}`,
+    `\n${passedCount} of ${models.length} as expected, in ${minutes} min; load ${loadText()}`,
   );
   return failures === 0 && models.length > 0 ? 0 : 1;
 }

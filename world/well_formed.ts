@@ -15,9 +15,8 @@ export function textProblem(text: string, what: string): string | null {
   const at = text.search(/\p{Surrogate}/u);
   const from = Math.max(0, at - EXCERPT_LENGTH_MAX / 2);
   const to = Math.min(text.length, from + EXCERPT_LENGTH_MAX);
-  const excerpt = `${from > 0 ? "…" : ""}${JSON.stringify(text.slice(from, to))}${
-    to < text.length ? "…" : ""
-  }`;
+  const ellipsis = to < text.length ? "…" : "";
+  const excerpt = `${from > 0 ? "…" : ""}${JSON.stringify(text.slice(from, to))}${ellipsis}`;
   return `${what} cannot be encoded as UTF-8: ${excerpt} has a lone surrogate at index ${at}. ` +
     `Split strings at code points ([...text]), or call toWellFormed() first.`;
 }
@@ -33,9 +32,8 @@ export function bytesProblem(value: unknown, what: string): string | null {
   if (ArrayBuffer.isView(value) && Object.prototype.toString.call(value) === UINT8_ARRAY) {
     return null;
   }
-  return `${what} must be a string or a Uint8Array, not ${
-    kindOf(value)
-  }: serialize it first, for example with JSON.stringify().`;
+  const kind = kindOf(value);
+  return `${what} must be a string or a Uint8Array, not ${kind}: serialize it first, for example with JSON.stringify().`;
 }
 
 const UINT8_ARRAY = "[object Uint8Array]";

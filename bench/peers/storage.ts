@@ -216,11 +216,10 @@ async function compareAll(): Promise<void> {
   } else {
     for (const { ours, peer, our, their, ratio, reach } of rows) {
       const verdict = Number.isNaN(ratio) ? "not measured" : ratio >= reach ? "met" : "MISSED";
+      const factor = ratio.toFixed(2);
       print(
         `${ours}\n  ${Math.round(our).toLocaleString("en")}/s against ${peer}: ` +
-          `${Math.round(their).toLocaleString("en")}/s = ${
-            ratio.toFixed(2)
-          } (reach ${reach}: ${verdict})`,
+          `${Math.round(their).toLocaleString("en")}/s = ${factor} (reach ${reach}: ${verdict})`,
       );
     }
   }

@@ -90,13 +90,12 @@ class ProbedNode {
     const { bufferBytes, heapBytes, pauseMs } = this.#probes.pop()!;
     const memoryMib = peakBytesOf(pid!) / MIB;
     const isMet = memoryMib <= GOALS.memoryMib && (mayPause || pauseMs <= GOALS.pauseMs);
+    const pause = pauseMs.toFixed(0);
+    const cpuSeconds = (cpuTimeUsOf(pid!) / 1e6).toFixed(1);
+    const verdict = isMet ? "ok  " : "MISS";
     console.log(
-      `${isMet ? "ok  " : "MISS"} node ${nodeId}, ${phase}: longest pause ${
-        pauseMs.toFixed(0)
-      } ms; so far at most ` +
-        `${memoryMib.toFixed(0)} MiB, and ${
-          (cpuTimeUsOf(pid!) / 1e6).toFixed(1)
-        } s of processor time ` +
+      `${verdict} node ${nodeId}, ${phase}: longest pause ${pause} ms; so far at most ` +
+        `${memoryMib.toFixed(0)} MiB, and ${cpuSeconds} s of processor time ` +
         `(heap ${(heapBytes / MIB).toFixed(0)} MiB, buffers ${(bufferBytes / MIB).toFixed(0)} MiB)`,
     );
     return isMet;
@@ -144,11 +143,10 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   const aged = await writeAgedNode(world, { partitions, offloaded, crc32c: disk.crc32c });
   await disk.close();
   const { bucket, clusterId, segmentEntries, snapshotBytes } = aged;
+  const snapshotMib = (snapshotBytes / MIB).toFixed(1);
   console.log(
     `${offloaded * partitions} segments in ${partitions} partitions, created in ` +
-      `${Math.round(performance.now() - beganMs)} ms. A snapshot has ${
-        (snapshotBytes / MIB).toFixed(1)
-      } MiB`,
+      `${Math.round(performance.now() - beganMs)} ms. A snapshot has ${snapshotMib} MiB`,
   );
   addExpiredRestorePoint(bucket, clusterId);
   const list = bucket.list.bind(bucket);
@@ -213,11 +211,12 @@ async function main(folder: string, nodes: ProbedNode[]): Promise<boolean> {
   console.log(`     peak MiB in each tenth of that time: ${peaks.join(" ")}`);
   const part = await isDone() ? "" : "a part of ";
   results.push(await first.report(`${part}a verification and a sweep`), bucket.deleted.size === 0);
+  const operations = await valueOf(
+    clientPort,
+    "walrus_bucket_operations_total",
+  );
   console.log(
-    `     ${await valueOf(
-      clientPort,
-      "walrus_bucket_operations_total",
-    )} requests; ${bucket.deleted.size} old objects were deleted`,
+    `     ${operations} requests; ${bucket.deleted.size} old objects were deleted`,
   );
 
   const joinPort = first.node.options.raftPort;
@@ -250,10 +249,9 @@ async function isRestored(
     Promise.try(peakBytesOf, child.pid).then((bytes) => peakBytes = bytes || peakBytes, () => {});
   }, POLL_MS);
   const { success } = await child.status.finally(() => clearInterval(timer));
+  const restoreSeconds = ((performance.now() - beganMs) / 1000).toFixed(0);
   console.log(
-    `${success ? "ok  " : "MISS"} restore: ${
-      ((performance.now() - beganMs) / 1000).toFixed(0)
-    } s, ` +
+    `${success ? "ok  " : "MISS"} restore: ${restoreSeconds} s, ` +
       `at most ${(peakBytes / MIB).toFixed(0)} MiB`,
   );
   return success;

@@ -38,7 +38,9 @@ for (const [name, run] of Object.entries(ROWS)) {
     disableUring: values.file,
   });
   all.push(...measured);
-  if (!values.json) { for (const row of measured) print(describe(row)); }
+  if (!values.json) {
+    for (const row of measured) print(describe(row));
+  }
 }
 if (values.json) print(JSON.stringify(all, null, 2));
 

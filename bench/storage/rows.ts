@@ -93,9 +93,8 @@ async function sustained(options: WorkbenchOptions): Promise<Measured[]> {
   for (const sizeBytes of [undefined, 8192]) {
     const bench = await Workbench.open(options, "each");
     const { gigabytes } = options;
-    const row = `sustained ${gigabytes} GB, sync each, 4000 in flight, ${
-      sizeBytes ?? "500–1024"
-    } B`;
+    const entrySize = sizeBytes ?? "500–1024";
+    const row = `sustained ${gigabytes} GB, sync each, 4000 in flight, ${entrySize} B`;
     measured.push(
       await bench.append(row, {
         logs: bench.logs(1),

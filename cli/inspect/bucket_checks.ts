@@ -182,10 +182,9 @@ class BucketChecks {
     }
     const skewMs = Math.max(storeMs - clock.wallMs(), localMs - storeMs);
     if (skewMs <= SKEW_MS_MAX) return;
+    const skewSeconds = Math.round(skewMs / 1000);
     return {
-      text: `the object store's clock differs from the local clock by ${
-        Math.round(skewMs / 1000)
-      } s`,
+      text: `the object store's clock differs from the local clock by ${skewSeconds} s`,
       advice: "Synchronize both clocks. Restore points use the object store's time",
     };
   }

@@ -82,11 +82,10 @@ export function chooseMemoryBytes(
     const advice = limitBytes < MEMORY_BYTES_MIN
       ? `raise the limit to at least ${mibText(MEMORY_BYTES_MIN)}`
       : "lower --memory, or raise the limit";
+    const processLimit = mibText(limitBytes);
     logger.log(
       "warn",
-      `memory budget exceeds the process limit of ${
-        mibText(limitBytes)
-      }; the kernel may kill the node: ${advice}`,
+      `memory budget exceeds the process limit of ${processLimit}; the kernel may kill the node: ${advice}`,
     );
   }
   return bytes;

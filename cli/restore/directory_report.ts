@@ -33,9 +33,8 @@ function sourcesOf({ lastActivitiesMs, survivors }: DirectoryPlan): string[] {
     const timeMs = lastActivitiesMs[at]!;
     const activity = timeMs > 0 ? `last activity ${new Date(timeMs).toISOString()}` : "no messages";
     const use = at === 0 && survivors.length > 1 ? ". Its metadata is the newest" : "";
-    return `${path}: node ${
-      identity?.nodeId ?? "unknown"
-    }, ${activity}, Raft term ${term}, index ${index}${use}`;
+    const node = identity?.nodeId ?? "unknown";
+    return `${path}: node ${node}, ${activity}, Raft term ${term}, index ${index}${use}`;
   });
 }
 
@@ -139,10 +138,9 @@ function doubtsOf(
     );
   }
   if (nodeCount > 1 || isDamaged) {
+    const which = isDamaged ? "some" : "the last";
     lines.push(
-      `${
-        isDamaged ? "some" : "the last"
-      } metadata changes, including deletions. Deleted topics and messages, removed users, ` +
+      `${which} metadata changes, including deletions. Deleted topics and messages, removed users, ` +
         "old passwords and revoked ACLs may return. Topics, settings, queues and users may be missing. Review them before clients connect",
     );
   }

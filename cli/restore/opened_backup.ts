@@ -60,10 +60,9 @@ export async function withPlan<T>(
         topic,
         isCorrupt: true,
       });
+      const oldestText = () => isoText(backup.restorePoints[0]!.timeMs);
       const advice = timeMs === null
-        ? `No earlier restore point is complete. The oldest restore point available for --at is ${
-          isoText(backup.restorePoints[0]!.timeMs)
-        }.`
+        ? `No earlier restore point is complete. The oldest restore point available for --at is ${oldestText()}.`
         : suggestionText(timeMs);
       throw new FailureError(`${error.message} ${advice}`);
     }

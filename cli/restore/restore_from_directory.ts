@@ -104,10 +104,9 @@ export async function restoreFromDirectory(
   if (interrupted === undefined) await planAndRestore(run);
   else if (interrupted.isTarget && !flags.dryRun) await finish(run, interrupted.identity!);
   else {
+    const directory = shellWord(interrupted.path);
     throw new FailureError(
-      `A restore was interrupted. Finish it with walrus restore --from-dir ${
-        shellWord(interrupted.path)
-      }`,
+      `A restore was interrupted. Finish it with walrus restore --from-dir ${directory}`,
     );
   }
   return EXIT.ok;
@@ -155,10 +154,9 @@ async function planAndRestore(run: Run): Promise<void> {
   });
   const neededBytes = SPACE_FACTOR * plan.bytes + SPACE_BYTES_MIN;
   output.out(describeDirectory(plan));
+  const needed = bytesText(neededBytes);
   output.out(
-    `Undecided transactions are aborted. The restore needs about ${
-      bytesText(neededBytes)
-    } of free space in ${dataDir}, and keeps the old files.\n`,
+    `Undecided transactions are aborted. The restore needs about ${needed} of free space in ${dataDir}, and keeps the old files.\n`,
   );
   if (run.dryRun) return;
   const isConfirmed = run.yes ||
@@ -172,10 +170,9 @@ async function planAndRestore(run: Run): Promise<void> {
   const restored = await write(run, { plan, neededBytes }).catch(async (error) => {
     await swap?.discard();
     if (error instanceof RestoreError) throw error;
+    const reason = describeError(error, { withStack: false }).replace(/\.$/, "");
     throw new FailureError(
-      `${
-        describeError(error, { withStack: false }).replace(/\.$/, "")
-      }. The files in ${paths} are unchanged. ` +
+      `${reason}. The files in ${paths} are unchanged. ` +
         "Run the command again, or restore to another disk with --data-dir <path>.",
       { cause: error },
     );
@@ -249,22 +246,20 @@ async function finish(
   await chownToDirectoryOwner(dataDir);
   await swap?.finish(oldFilesDirectory!).catch(failInSwap);
   await chownToDirectoryOwner(dataDir);
+  const places = sources.map(({ isTarget, path }) =>
+    isTarget ? join(path, oldFilesDirectory!) : path
+  ).join(", ");
   output.out(
-    `Restored. The old files are in ${
-      sources.map(({ isTarget, path }) => isTarget ? join(path, oldFilesDirectory!) : path).join(
-        ", ",
-      )
-    }: delete them when you have checked the data.\n` +
+    `Restored. The old files are in ${places}: delete them when you have checked the data.\n` +
       "Start this node with its usual flags, and restart its clients. Other nodes join it with new data directories:\n" +
       `  walrus serve --node-id ${nodeId} --data-dir ${shellWord(dataDir)}\n`,
   );
 }
 
 function failInSwap(cause: unknown): never {
+  const reason = systemReason(cause);
   throw new FailureError(
-    `Can't move the files: ${
-      systemReason(cause)
-    }. No data was deleted. Run the same command again.`,
+    `Can't move the files: ${reason}. No data was deleted. Run the same command again.`,
     { cause },
   );
 }

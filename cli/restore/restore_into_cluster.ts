@@ -83,10 +83,9 @@ export async function restoreIntoCluster(
       ? `, with ${consumers}`
       : `, without ${consumers} (see --consumers)`;
     const losses = describeLosses(plan, holes);
+    const remarks = [...pinnedSettingsOf(plan), ...notes, ...losses].join("");
     output.out(
-      `${
-        [...pinnedSettingsOf(plan), ...notes, ...losses].join("")
-      }Restored ${flags.topic} as ${name}${suffix}.\n`,
+      `${remarks}Restored ${flags.topic} as ${name}${suffix}.\n`,
     );
     if (losses.length > 0) output.out(await suggestRestorePoint(plan, flags.topic));
     return losses.length > 0 ? EXIT.failure : EXIT.ok;

@@ -66,10 +66,9 @@ export async function restoreIntoDirectory(
       const losses = describeLosses(plan, holes);
       const outcome = losses.length > 0 ? "Restored all available data" : "Restored";
       if (plan.inBucket?.size) {
+        const omitted = bytesText(fullPlan.bytes - plan.bytes);
         output.out(
-          `${
-            bytesText(fullPlan.bytes - plan.bytes)
-          } of older messages remain in the bucket. Nodes read them ` +
+          `${omitted} of older messages remain in the bucket. Nodes read them ` +
             `from there, so each node needs this --bucket. Don't delete its objects while walrus cli check reports them as in use.\n`,
         );
       }
@@ -126,10 +125,9 @@ function requireFreeSpace(
   { dataDir, availableBytes }: { dataDir: string; availableBytes: number },
 ): void {
   if (bytes <= availableBytes) return;
+  const available = bytesText(availableBytes);
   throw new FailureError(
-    `The restore needs ${bytesText(bytes)}, but only ${
-      bytesText(availableBytes)
-    } is available in ${dataDir}. ` +
+    `The restore needs ${bytesText(bytes)}, but only ${available} is available in ${dataDir}. ` +
       "Use a larger disk, or restore a single topic with --topic <name>.",
   );
 }

@@ -106,10 +106,9 @@ async function requireNoCluster(
 function mustListBackups(store: ReadOnlyStore): ReturnType<typeof listBackups> {
   return listBackups(store).catch((error) => {
     if (!(error instanceof ObjectStoreError)) throw error;
+    const reason = error.message.replace(/\.$/, "");
     throw new FailureError(
-      `Can't check ${store.url} for a backup, so no cluster was created: ${
-        error.message.replace(/\.$/, "")
-      }. ` +
+      `Can't check ${store.url} for a backup, so no cluster was created: ${reason}. ` +
         `${error.advice ?? "Run walrus check-bucket"}.`,
     );
   });

@@ -113,10 +113,9 @@ export function parseClientAuthorities(text: string): string[] {
   const blocks = text.match(CERTIFICATES) ?? [""];
   const index = blocks.findIndex((pem) => !parseCertificate(pem)?.ca);
   if (index < 0) return [...blocks];
+  const ordinal = index + 1;
   throw new FailureError(
-    `Certificate ${
-      index + 1
-    } in --tls-client-ca is missing, invalid or no CA: list only certificates with CA:TRUE.`,
+    `Certificate ${ordinal} in --tls-client-ca is missing, invalid or no CA: list only certificates with CA:TRUE.`,
   );
 }
 

@@ -283,9 +283,9 @@ function secureUrl(setting: Setting, url: string): string {
   const exception = setting === LOGIN_SETTINGS.issuer
     ? ", or with --oidc-keys and without sign-on"
     : "";
+  const shownUrl = withoutUrlSecrets(url);
+  const flag = flagOf(setting);
   throw new UsageError(
-    `Invalid ${flagOf(setting)} ${
-      withoutUrlSecrets(url)
-    }: expected an https URL without credentials. http is allowed only on loopback${exception}.`,
+    `Invalid ${flag} ${shownUrl}: expected an https URL without credentials. http is allowed only on loopback${exception}.`,
   );
 }

@@ -53,10 +53,10 @@ export function registryOf(values: SettingValues): (() => Promise<SchemaWorld>) 
     return undefined;
   }
   if (!/^https?:\/\/[^@?#,]+$/.test(text) || !URL.canParse(text)) {
+    const shownUrl = withoutUrlSecrets(text);
+    const credentialsFlag = flagOf(registryCredentials);
     throw new UsageError(
-      `Invalid --schema-registry ${
-        withoutUrlSecrets(text)
-      }: expected one http or https URL. Put credentials in ${flagOf(registryCredentials)}.`,
+      `Invalid --schema-registry ${shownUrl}: expected one http or https URL. Put credentials in ${credentialsFlag}.`,
     );
   }
   const read = async (setting: Setting) =>

@@ -186,9 +186,9 @@ async function deleteMatching(
     });
   }
   if (!yes && deps.confirm !== null && groups.length > 0) {
-    const question = `Delete ${counted(groups.length, "group")}, such as ${
-      printableText(groups[0]!.name)
-    }, with all committed offsets?`;
+    const example = printableText(groups[0]!.name);
+    const groupCount = counted(groups.length, "group");
+    const question = `Delete ${groupCount}, such as ${example}, with all committed offsets?`;
     await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted." });
   }
   const deleted = await mapConcurrently(

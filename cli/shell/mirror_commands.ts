@@ -180,9 +180,8 @@ function recopyCommand(deps: ShellDeps): Command {
       const question = async () => {
         const mirror = await mustFind(client, name);
         const copies = mirror.topics.filter(({ name }) => topics.includes(name));
-        return `Delete the messages of ${listNames(topics)} in this cluster (${
-          totalsText(copies)
-        })?`;
+        const totals = totalsText(copies);
+        return `Delete the messages of ${listNames(topics)} in this cluster (${totals})?`;
       };
       await requireConfirmation(deps, { question, yes });
       await client.http(`POST /v1/mirrors/${name}/recopy`, { topics }, SLOW_REQUEST);
@@ -230,11 +229,11 @@ function promoteCommand(deps: ShellDeps): Command {
           table: ({ warnings }) => warnings.map((text) => `Warning: ${text}`),
         });
         if (json) return;
+        const groups = counted(result.groups, "group");
+        const topicCount = counted(result.topics.length, "topic");
         printOk(
           deps.output,
-          ` promoted ${counted(result.topics.length, "topic")}, with the final offsets of ${
-            counted(result.groups, "group")
-          }`,
+          ` promoted ${topicCount}, with the final offsets of ${groups}`,
         );
       },
     );

@@ -122,7 +122,6 @@ function listOf(commands: readonly Command[], { paint }: Output): string {
   const lines = rows.map(({ usage, summary }) =>
     `${paint("bold", usage.padEnd(width))}  ${summary}\n`
   );
-  return `${
-    lines.join("")
-  }For a command's flags and examples, type help <command>, for example: help put\n`;
+  const listing = lines.join("");
+  return `${listing}For a command's flags and examples, type help <command>, for example: help put\n`;
 }

@@ -95,11 +95,10 @@ class Sender<M extends Bytes | NewMessage> {
     // Messages after the first failure may still be acknowledged, so list the numbers of all failed
     // messages.
     const numbers = failedNumbers.length > 1 ? `: ${rangesText(failedNumbers)}` : "";
+    const acknowledged = sent - failedNumbers.length;
     throw new FailureError(
       `${unit[0]!.toUpperCase()}${unit.slice(1)} ${number}: ${reason} Of ${sent} ${unit}s sent, ` +
-        `${
-          sent - failedNumbers.length
-        } were acknowledged and ${failedNumbers.length} were not${numbers}.` +
+        `${acknowledged} were acknowledged and ${failedNumbers.length} were not${numbers}.` +
         (this.#unknownOutcome === null ? "" : caveat),
       { cause: this.#unknownOutcome ?? error },
     );

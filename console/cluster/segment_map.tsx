@@ -65,12 +65,11 @@ function Lanes(
   const columnPercent = 100 / columns;
   const newest = segments.at(-1);
   const first = columns - segments.length;
+  const segmentCount = counted(segments.length, "segment");
   return (
     <svg
       role="img"
-      aria-label={`${
-        counted(segments.length, "segment")
-      }, the newest led by node ${newest?.leader}`}
+      aria-label={`${segmentCount}, the newest led by node ${newest?.leader}`}
       height={nodes.length * LANE_HEIGHT_PX}
     >
       {segments.map((segment, index) => (
@@ -104,13 +103,12 @@ function Lanes(
 function titleOf(
   { leader, messageCount, number, replicas, state }: Partition["segments"][number],
 ): string {
+  const replicaIds = replicas.join(", ");
   return [
     `Segment ${number}, ${state}`,
     replicas.length === 0
       ? `led by node ${leader}, no local replicas`
-      : `led by node ${leader}, on ${replicas.length === 1 ? "node" : "nodes"} ${
-        replicas.join(", ")
-      }`,
+      : `led by node ${leader}, on ${replicas.length === 1 ? "node" : "nodes"} ${replicaIds}`,
     ...(messageCount === null ? [] : [`${count(messageCount)} offsets`]),
   ].join("\n");
 }

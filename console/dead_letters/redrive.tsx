@@ -129,11 +129,10 @@ export function RedriveAllDialog(
     if (result.remaining + result.deleted === 0) onClose();
     else setLastResult(result);
   };
+  const deadLetters = counted(queue.deadLetters, "dead letter");
   return (
     <Dialog
-      title={`Redrive ${
-        counted(queue.deadLetters, "dead letter")
-      } of ${queue.topic} to ${queue.name}?`}
+      title={`Redrive ${deadLetters} of ${queue.topic} to ${queue.name}?`}
       action="Redrive all"
       isDone={lastResult !== null}
       isDisabled={lastResult?.remaining === 0}
@@ -161,11 +160,10 @@ export function DiscardDialog(
   const path = id === undefined
     ? apiPath(pathOf(queue, "discard"), { limit })
     : apiPath(pathOf(queue, "dead-letters", `${id}`, "discard"));
+  const subject = id === undefined ? counted(limit, "dead letter") : `dead letter ${id}`;
   return (
     <Dialog
-      title={`Discard ${
-        id === undefined ? counted(limit, "dead letter") : `dead letter ${id}`
-      } of ${queue.name}?`}
+      title={`Discard ${subject} of ${queue.name}?`}
       action="Discard"
       isDangerous
       onClose={onClose}

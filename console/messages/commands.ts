@@ -40,15 +40,15 @@ export function messageCommands(
   // are pasted.
   const body = JSON.stringify({ key, value, headers }).slice(0, TEXT_CHARACTERS_MAX)
     .replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+  const consume = kcat(connection, topic);
+  const post = curl(connection, apiPath(path));
+  const quotedBody = quoteForShell(body);
   return {
     "Read with curl": curl(connection, apiPath(path, { partition, offset, limit: 1 })),
-    "Read the value with kcat": `${
-      kcat(connection, topic)
-    } -p ${partition} -o ${offset} -c 1 -f %s`,
+    "Read the value with kcat": `${consume} -p ${partition} -o ${offset} -c 1 -f %s`,
     ...body.length < TEXT_CHARACTERS_MAX && {
-      "Send a copy with curl": `printf %s ${quoteForShell(body)} |\n  ${
-        curl(connection, apiPath(path))
-      } -H 'Content-Type: application/json' -d @-`,
+      "Send a copy with curl":
+        `printf %s ${quotedBody} |\n  ${post} -H 'Content-Type: application/json' -d @-`,
     },
   };
 }

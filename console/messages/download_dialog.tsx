@@ -34,6 +34,7 @@ export function DownloadDialog({ display, onClose, view, window }: {
   const [closed] = useState(() => new AbortController());
   useEffect(() => () => closed.abort(), []);
   const isCsv = type === "CSV";
+  const sizeLimit = bytesText(FILE_BYTES_MAX);
   const download = async () => {
     const parts: BlobPart[] = isCsv ? [csvHead(display)] : [];
     let bytes = 0;
@@ -42,9 +43,7 @@ export function DownloadDialog({ display, onClose, view, window }: {
     let warning = "";
     for await (const page of scope === "all" ? pagesOf(view, closed.signal) : [window]) {
       if (bytes >= FILE_BYTES_MAX && page.messages.length > 0) {
-        warning = `it reached ${
-          bytesText(FILE_BYTES_MAX)
-        }. For all messages, use a command from Share`;
+        warning = `it reached ${sizeLimit}. For all messages, use a command from Share`;
         break;
       }
       if (page.unreadable.length > 0) warning = "some record batches are corrupt or too large";
@@ -76,9 +75,7 @@ export function DownloadDialog({ display, onClose, view, window }: {
             ["listed", `The ${counted(window.messages.length, "message")} in the list`],
             [
               "all",
-              `All ${window.isFiltered ? "matches" : "messages"} from ${from}, up to ${
-                bytesText(FILE_BYTES_MAX)
-              }`,
+              `All ${window.isFiltered ? "matches" : "messages"} from ${from}, up to ${sizeLimit}`,
             ],
           ]}
           value={scope}

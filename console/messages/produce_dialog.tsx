@@ -230,10 +230,10 @@ function reveal(element: HTMLElement | null): void {
 
 async function readFile(file: File): Promise<Bytes> {
   if (file.size > FILE_BYTES_MAX) {
+    const sizeLimit = bytesText(FILE_BYTES_MAX);
+    const fileSize = bytesText(file.size);
     throw new Error(
-      `${file.name} has ${bytesText(file.size)}, but a message can have at most ${
-        bytesText(FILE_BYTES_MAX)
-      }. Choose a smaller file.`,
+      `${file.name} has ${fileSize}, but a message can have at most ${sizeLimit}. Choose a smaller file.`,
     );
   }
   return { base64: new Uint8Array(await file.arrayBuffer()).toBase64() };

@@ -82,11 +82,10 @@ function SharedSettings({ name, topic }: { name: string; topic: string }): JSX.E
   const others = value?.queues.filter((each) => each.name === name && each.topic !== topic) ?? [];
   if (others.length === 0) return null;
   const topics = others.slice(0, TOPICS_MAX).map(({ topic }) => topic).join(", ");
+  const more = others.length > TOPICS_MAX ? " and more" : "";
   return (
     <Notice isWarning>
-      {`These settings also apply to queue ${name} of ${topics}${
-        others.length > TOPICS_MAX ? " and more" : ""
-      }.`}
+      {`These settings also apply to queue ${name} of ${topics}${more}.`}
     </Notice>
   );
 }

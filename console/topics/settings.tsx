@@ -187,14 +187,16 @@ function ChangeDialog({ body: { settings }, topic, warnings, ...props }: {
   onClose: () => void;
   onSubmit: () => Promise<void>;
 }): JSX.Element {
+  const changeText = (setting: (typeof topic.settings)[number]) => {
+    const newValue = settingText(setting, settings[setting.name] ?? setting.default);
+    return `: ${settingText(setting, setting.value)} → ${newValue}`;
+  };
   return (
     <Dialog title={`Change ${topic.name}?`} action="Change topic" isDangerous {...props}>
       {topic.settings.filter(({ name }) => name in settings).map((setting) => (
         <p key={setting.name}>
           <code>{setting.name}</code>
-          {`: ${settingText(setting, setting.value)} → ${
-            settingText(setting, settings[setting.name] ?? setting.default)
-          }`}
+          {changeText(setting)}
         </p>
       ))}
       {warnings.map((warning) => <Notice key={warning} isWarning>{warning}</Notice>)}

@@ -133,11 +133,10 @@ function OpenTransactions({ topic }: { topic: TopicDetails }): JSX.Element | nul
     }
     return sum;
   }, [value]);
+  const hiddenMessages = counted(hidden, "message");
   return hidden === 0 ? null : (
     <Notice isWarning>
-      {`An open transaction hides ${
-        counted(hidden, "message")
-      } from this page and from read_committed consumers. `}
+      {`An open transaction hides ${hiddenMessages} from this page and from read_committed consumers. `}
       <OperatorLink page="transactions" text="Show open transactions" />
     </Notice>
   );

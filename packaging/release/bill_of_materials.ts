@@ -86,9 +86,8 @@ async function debianComponent(
   const args = ["--show", "--showformat=${Version} ${source:Package}", file.name];
   const [version = "", source] = (await mustRun("dpkg-deb", { args, cwd, timeoutMs: TIMEOUT_MS }))
     .split(" ");
-  const purl = `pkg:deb/debian/${name}@${
-    encodeURIComponent(version)
-  }?distro=debian-12&upstream=${source}`;
+  const escapedVersion = encodeURIComponent(version);
+  const purl = `pkg:deb/debian/${name}@${escapedVersion}?distro=debian-12&upstream=${source}`;
   return { name, version, purl, licence, description: USES[folder] };
 }
 

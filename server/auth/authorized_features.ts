@@ -56,7 +56,9 @@ export function authorizedGroups(check: Authorizer): GroupApi {
       const denied = partitions?.filter((name) => !canDescribeTopic(name)) ?? [];
       // Share one error, because a request can list 100,000 partitions.
       const rejection = denied.length > 0 && check.rejectionOf("describe", "topic", denied[0]!);
-      if (rejection) { for (const name of denied) found.set(name, rejection); }
+      if (rejection) {
+        for (const name of denied) found.set(name, rejection);
+      }
       return found;
     },
   };

@@ -84,12 +84,11 @@ export class Authorizer {
       : action !== operation && resource !== "cluster"
       ? ` (${action} implies ${operation})`
       : "";
+    const kind = resourceWord(resource);
     throw new ForbiddenError(
       resource,
       `${who} is not authorized to ${action} ${what}: a superuser can grant access with ` +
-        `walrus cli grant ${shellWordOf(who)} ${operation} ${
-          resourceWord(resource)
-        }${pattern}${hint}`,
+        `walrus cli grant ${shellWordOf(who)} ${operation} ${kind}${pattern}${hint}`,
     );
   }
 

@@ -38,10 +38,9 @@ export class CertificateLogins {
     if (problem === null) {
       return { method: "certificate", name: names[0]!, groups: [], expiryMs, endMs: expiryMs };
     }
+    const shownNames = printableJson(names).slice(0, 300);
     throw new UnauthenticatedError(
-      `the ${CERTIFICATE_MARKER} is no login: its ${this.field} is ${
-        printableJson(names).slice(0, 300)
-      }, but ${problem}`,
+      `the ${CERTIFICATE_MARKER} is no login: its ${this.field} is ${shownNames}, but ${problem}`,
     );
   }
 

@@ -77,9 +77,8 @@ function attributeText(attribute: AsnType): string {
   const keyword = KEYWORDS[oid];
   const text = keyword && textOf(value);
   if (text === undefined) return `${keyword ?? oid}=#${value.valueBeforeDecodeView.toHex()}`;
-  return `${keyword}=${
-    text.replace(/[,=+<>#;"\\]|^ +| +$/g, (found) => found.replace(/./g, "\\$&"))
-  }`;
+  const escaped = text.replace(/[,=+<>#;"\\]|^ +| +$/g, (found) => found.replace(/./g, "\\$&"));
+  return `${keyword}=${escaped}`;
 }
 
 /** Returns the values of the attributes or extensions with this identifier. */

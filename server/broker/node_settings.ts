@@ -111,10 +111,9 @@ export class NodeSettings {
     for (const [name, limit] of Object.entries(this.#flushLimits(requested))) {
       if (Number(requested[name] ?? limit) >= Number(limit)) continue;
       const fsync = requested["fsync"] ? `fsync=${requested["fsync"]}` : "the fsync of the nodes";
+      const requestedValue = requested[name];
       throw new InvalidSettingError(
-        `${name}=${
-          requested[name]
-        } asks for more syncs than ${fsync} provides: omit it, or create the topic with fsync=each`,
+        `${name}=${requestedValue} asks for more syncs than ${fsync} provides: omit it, or create the topic with fsync=each`,
       );
     }
   }
@@ -213,10 +212,9 @@ export class NodeSettings {
       row.isReadOnly && changes[row.name]
     );
     if (readOnly !== undefined) {
+      const variable = variableOf(readOnly);
       throw new InvalidSettingError(
-        `${readOnly.name} cannot be changed at run time: set ${
-          variableOf(readOnly)
-        } and restart the node`,
+        `${readOnly.name} cannot be changed at run time: set ${variable} and restart the node`,
       );
     }
     const shared = Object.values(CLUSTER_SETTINGS).find(({ name }) =>

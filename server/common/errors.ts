@@ -207,11 +207,10 @@ export class RejectedError extends Error {
 /** The request needs a single partition, but names a topic that has several. */
 export class PartitionRequiredError extends RejectedError {
   constructor(topic: string, partitions: number) {
+    const lastPartition = partitions - 1;
     // Clients match on the prefix of this message (client/response_values.ts).
     super(
-      `partition required: topic ${topic} has ${partitions} partitions; specify one from ${topic}/0 to ${topic}/${
-        partitions - 1
-      }`,
+      `partition required: topic ${topic} has ${partitions} partitions; specify one from ${topic}/0 to ${topic}/${lastPartition}`,
     );
   }
 }

@@ -187,7 +187,9 @@ export class LoginThrottle {
     attempts.timer = this.#clock.after(this.#failureCostMs(attempts), () => {
       attempts.timer = null;
       this.#takeRandom(attempts).resolve();
-      if (this.#excessMs(attempts) <= 0) { for (const one of waiting.splice(0)) one.resolve(); }
+      if (this.#excessMs(attempts) <= 0) {
+        for (const one of waiting.splice(0)) one.resolve();
+      }
       const cutoffMs = this.#clock.nowMs() - WAIT_MS_MAX;
       while (waiting.length > 0 && waiting[0]!.sinceMs <= cutoffMs) {
         waiting.shift()!.reject(throttledError(host));

@@ -18,11 +18,10 @@ const RELEASES = ["0.1", "0.2", "0.3", "0.4", "0.5"];
  */
 export function upgradePathFrom(format: number): string {
   const skipped = RELEASES.slice(format, -1);
-  const path = `Run Walrus ${
-    RELEASES.at(-1)
-  } on all nodes, run walrus cli upgrade finalize, and then upgrade`;
+  const newest = RELEASES.at(-1);
+  const path =
+    `Run Walrus ${newest} on all nodes, run walrus cli upgrade finalize, and then upgrade`;
   if (skipped.length === 0) return path;
-  return `${path}. If nodes still run ${RELEASES[format - 1]}, first do the same with ${
-    skipped.join(", then ")
-  }`;
+  const releases = skipped.join(", then ");
+  return `${path}. If nodes still run ${RELEASES[format - 1]}, first do the same with ${releases}`;
 }

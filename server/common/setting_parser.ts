@@ -30,10 +30,9 @@ export function parseSettings(
       const supported = settings.flatMap((setting) => setting.isIgnored ? [] : setting.name).join(
         ", ",
       );
+      const scope = settings[0]!.scope;
       throw new InvalidSettingError(
-        `unsupported setting ${name}=${value}: the supported ${
-          settings[0]!.scope
-        } settings are ${supported}`,
+        `unsupported setting ${name}=${value}: the supported ${scope} settings are ${supported}`,
       );
     }
   }

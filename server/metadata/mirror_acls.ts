@@ -66,10 +66,9 @@ export function requireLocalAcls(
     const owned = commonAcls(remove, aclsFromSource(mirror, user))[0] ??
       commonAcls(add, mirror.acls.get(user))[0];
     if (owned === undefined) continue;
+    const acl = aclsText([owned]);
     throw new RejectedError(
-      `nothing was changed, because the mirror ${name} copies "${
-        aclsText([owned])
-      }" of ${user} until its first promotion: ` +
+      `nothing was changed, because the mirror ${name} copies "${acl}" of ${user} until its first promotion: ` +
         `change it in the source, or make all ACLs local with walrus cli mirror start --name ${name} --no-acls`,
     );
   }

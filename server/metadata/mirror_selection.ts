@@ -48,10 +48,9 @@ function compile(pattern: string): RE2JS {
   try {
     return RE2JS.compile(pattern);
   } catch (error) {
+    const reason = (error as Error).message;
     throw new RejectedError(
-      `invalid topic pattern ${pattern}: ${
-        (error as Error).message
-      }. Use a regular expression, such as orders.*|payments`,
+      `invalid topic pattern ${pattern}: ${reason}. Use a regular expression, such as orders.*|payments`,
     );
   }
 }

@@ -37,7 +37,9 @@ export class PartitionWaiters {
 
   wake(partition: string): void {
     const waiting = this.#byPartition.get(partition);
-    if (waiting !== undefined) { for (const wake of [...waiting]) wake(); }
+    if (waiting !== undefined) {
+      for (const wake of [...waiting]) wake();
+    }
   }
 
   wakeAll(): void {

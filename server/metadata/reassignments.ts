@@ -44,7 +44,9 @@ export function applyReassignment(
   if (replicationFactor > topic.replicationFactor) markFactorRaised(topic);
   topic.replicationFactor = replicationFactor;
   topic.reassignments++;
-  if (isOtherFactor) { for (const partition of topic.partitions) delete partition.assigned; }
+  if (isOtherFactor) {
+    for (const partition of topic.partitions) delete partition.assigned;
+  }
   for (const { index, nodes } of assignments) {
     const partition = topic.partitions[index]!;
     if (nodes.length > 0) partition.assigned = state.shared(nodes);

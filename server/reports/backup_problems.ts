@@ -165,19 +165,18 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     });
   }
   if (missing.length > 0) {
-    const text = `objects without a local replica are missing, corrupt or archived in the bucket: ${
-      listSample(missing)
-    }`;
+    const objects = listSample(missing);
+    const text =
+      `objects without a local replica are missing, corrupt or archived in the bucket: ${objects}`;
     const hasManifest = missing.some((name) => name.includes("/manifests/"));
-    const advice = `Restore them from earlier object versions or from the archive tier. ${
-      hasManifest ? MANIFEST_ADVICE : ""
-    }See ${RUNBOOKS}/bucket-objects-missing.md`;
+    const manifestAdvice = hasManifest ? MANIFEST_ADVICE : "";
+    const advice =
+      `Restore them from earlier object versions or from the archive tier. ${manifestAdvice}See ${RUNBOOKS}/bucket-objects-missing.md`;
     problems.push({ severity: "error", text, advice });
   }
   if (silent.length > 0) {
-    const text = `the backup lacks the latest messages of unresponsive partitions: ${
-      listSample(silent)
-    }`;
+    const partitions = listSample(silent);
+    const text = `the backup lacks the latest messages of unresponsive partitions: ${partitions}`;
     const advice =
       "Start the nodes that host these partitions. If the nodes are running, wait for the upload to finish";
     problems.push({ severity: "warning", text, advice });

@@ -117,11 +117,10 @@ function yieldProblems({ id, yieldReason }: NodeStatus): ClusterProblem[] {
 /** A saturated node is healthy, so this is only a note. */
 function saturationProblems({ id, saturatedMs }: NodeStatus): ClusterProblem[] {
   if (saturatedMs < SATURATED_MS_MIN) return [];
+  const duration = spanText(saturatedMs);
   return [{
     severity: "note",
-    text: `node ${id} has been saturated for ${
-      spanText(saturatedMs)
-    }, and slows down its heaviest producers`,
+    text: `node ${id} has been saturated for ${duration}, and slows down its heaviest producers`,
     advice: "That is normal during a bulk load. Otherwise add nodes, or use faster disks or links",
   }];
 }
@@ -391,14 +390,13 @@ export function partitionProblems({ holes, offline }: UnhealthyPartitions): Clus
   if (holes.partitions > 0) {
     const names = partitionsText(holes, holes.names.length);
     const count = segments(holes.segments);
+    const example = holes.names[0];
     problems.push({
       severity: "note",
       text: `${names}: the restored backup lacked ${count}, so reads of that range fail`,
       runbook: "restore.md",
       advice: "Reset consumers past the range, or trim the partition. " +
-        `walrus cli state ${
-          holes.names[0]
-        } shows the offsets. Queues and key lookups skip the range`,
+        `walrus cli state ${example} shows the offsets. Queues and key lookups skip the range`,
     });
   }
   return problems;

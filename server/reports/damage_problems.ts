@@ -51,11 +51,11 @@ function problemOf(damage: ReportedDamage): ClusterProblem {
     };
   }
   if (damage.dumpCommand !== undefined) {
+    const loss = lossText(damage);
     return {
       severity: "error",
-      text: `${place} was sealed without the acknowledged ${
-        lossText(damage)
-      }, which node ${damage.node} has kept`,
+      text:
+        `${place} was sealed without the acknowledged ${loss}, which node ${damage.node} has kept`,
       runbook: "runbooks/possible-data-loss.md",
       advice:
         `To read them, stop node ${damage.node} and run: ${damage.dumpCommand}. Then start it, and run: walrus cli damage accept`,

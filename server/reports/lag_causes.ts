@@ -119,11 +119,12 @@ function stallText({ group, members, positions }: InspectedGroup, row: Inspected
 
 function openTransactions({ positions }: InspectedGroup): LagCause[] {
   const blocked = positions.filter(({ blockedMs }) => (blockedMs ?? 0) >= OLD_TRANSACTION_MS);
-  const textOf = (row: InspectedOffset) =>
-    `A transaction has been open for ${
-      durationText(row.blockedMs!)
-    } at offset ${row.nextOffset} of ${nameOf(row)}. ` +
-    "It blocks read_committed consumers until it ends.";
+  const textOf = (row: InspectedOffset) => {
+    const duration = durationText(row.blockedMs!);
+    const partition = nameOf(row);
+    return `A transaction has been open for ${duration} at offset ${row.nextOffset} of ${partition}. ` +
+      "It blocks read_committed consumers until it ends.";
+  };
   return largestOf(blocked, { kind: "openTransaction", severity: "warning", textOf });
 }
 
@@ -162,10 +163,8 @@ function missingCommits({ positions }: InspectedGroup): LagCause[] {
   const rows = positions.filter(({ committedOffset, lag }) => committedOffset === null && lag);
   if (rows.length === 0) return [];
   const messages = counted(rows.reduce((sum, { lag }) => sum + lag!, 0), "message");
-  const text =
-    `The lag includes ${messages} in ${
-      counted(rows.length, "partition")
-    } without a committed offset. ` +
+  const partitions = counted(rows.length, "partition");
+  const text = `The lag includes ${messages} in ${partitions} without a committed offset. ` +
     "A consumer with auto.offset.reset=latest skips them.";
   return [{ kind: "noCommit", severity: "note", text, position: null }];
 }

@@ -49,19 +49,17 @@ export function mirrorProblems(
           : isLasting || kind === "diverged"
           ? "warning"
           : "note";
-        const runbook = `runbooks/mirror-${
-          kind === "stopped" || kind === "diverged" ? kind : "lag"
-        }.md`;
+        const page = kind === "stopped" || kind === "diverged" ? kind : "lag";
+        const runbook = `runbooks/mirror-${page}.md`;
         return { severity, text: `mirror ${name}: ${text}`, advice, runbook };
       },
     );
     if (!isPaused && lagMs < NOTED_LAG_MS && found.length <= NAMED_MAX) return problems;
     const records = lagRecords === null ? "" : `${lagRecords} records and `;
+    const lag = spanText(lagMs);
     return [...problems, {
       severity: "note",
-      text: `mirror ${name} is ${isPaused ? "paused, and " : ""}${records}${
-        spanText(lagMs)
-      } behind`,
+      text: `mirror ${name} is ${isPaused ? "paused, and " : ""}${records}${lag} behind`,
       advice: isPaused
         ? `To continue, run: ${mirrorCommandOf(name, "resume")}`
         : `For all details, run: ${mirrorCommandOf(name, "status --all")}`,

@@ -180,12 +180,9 @@ function problemOf(row: Row): ClusterProblem {
   const user = owner ? ` of user ${owner}` : "";
   const subject = id === null ? `of producer ${producerId}` : `${id}${user}`;
   const groups = [...new Set(waiting.flatMap(({ groups }) => groups ?? []))];
-  const impact = waiting.length === 0
-    ? ""
-    : `: it blocks read_committed consumers of ${
-      listNames(waiting.map(({ partition }) => partition))
-    }` +
-      (groups.length === 0 ? "" : ` (groups: ${listNames(groups)})`);
+  const blocked = listNames(waiting.map(({ partition }) => partition));
+  const impact = waiting.length === 0 ? "" : `: it blocks read_committed consumers of ${blocked}` +
+    (groups.length === 0 ? "" : ` (groups: ${listNames(groups)})`);
   const text = `the transaction ${subject} has been open for ${seconds(openMs)}${impact}`;
   const abort = `walrus cli transactions abort ${producerId}`;
   if (state === "hanging") {
@@ -194,14 +191,12 @@ function problemOf(row: Row): ClusterProblem {
     return { severity: "error", text, advice };
   }
   if (state === "open") {
-    const advice = `It times out after ${
-      seconds(timeoutMs!)
-    }. If its producer is down, run: ${abort}`;
+    const timeout = seconds(timeoutMs!);
+    const advice = `It times out after ${timeout}. If its producer is down, run: ${abort}`;
     return { severity: "note", text, advice };
   }
-  const advice = `It is ${state}, and completes when writes to ${
-    listNames(partitions)
-  } succeed again`;
+  const partitionNames = listNames(partitions);
+  const advice = `It is ${state}, and completes when writes to ${partitionNames} succeed again`;
   return { severity: "warning", text, advice };
 }
 

@@ -247,7 +247,9 @@ export class NativeDisk extends DirectoryDisk implements Disk {
     this.assertWritable();
     // With no commit to run beside, the caller would only wait for the other thread.
     const isSmall = lengthOf(writes) <= MAIN_THREAD_WRITE_BYTES_MAX;
-    if (isSmall && this.#mayBlock && this.#inFlightWrites === null) return await super.write(writes);
+    if (isSmall && this.#mayBlock && this.#inFlightWrites === null) {
+      return await super.write(writes);
+    }
     const lastCommit = this.#lastCommit;
     const committingFiles = new Set(this.#inFlightWrites?.map(({ file }) => file));
     const opening = this.descriptors.acquire(writes, []);

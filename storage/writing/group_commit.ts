@@ -270,9 +270,11 @@ export class GroupCommit {
     const { reject, run } = this.#betweenCyclesTask!;
     this.#betweenCyclesTask = null;
     if (cycle.isDurable && !this.#needsNewEpoch) await run();
-    else {reject(
+    else {
+      reject(
         new DiskFullError("Failed to write the journal: the disk is full. Free disk space."),
-      );}
+      );
+    }
   }
 
   /** Resolves when the pending bytes are within the limit. Callers resume in call order. */
@@ -629,7 +631,9 @@ export class GroupCommit {
       }
     }
     anyLogSyncsEveryWrite ||= this.#layout.data.some(({ log }) => log.durability === "each");
-    if (anyLogSyncsEveryWrite) { for (const file of this.#dirtyJournalFiles) addOnce(files, file); }
+    if (anyLogSyncsEveryWrite) {
+      for (const file of this.#dirtyJournalFiles) addOnce(files, file);
+    }
   }
 
   #applyCommit(cycle: Cycle): void {

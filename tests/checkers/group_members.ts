@@ -410,10 +410,12 @@ class Member {
     const member = { groupId: GROUP, memberId: this.#id };
     if (this.#isClassic) {
       await coordinator.ask("LeaveGroup", 3, { groupId: GROUP, members: [member] });
-    } else {await coordinator.ask("ConsumerGroupHeartbeat", 0, {
+    } else {
+      await coordinator.ask("ConsumerGroupHeartbeat", 0, {
         ...member,
         memberEpoch: LEAVE_EPOCH,
-      });}
+      });
+    }
   }
 
   async #commit(

@@ -25,9 +25,10 @@ const SOON_MS = 10_000;
 function percentiles(lateMs: number[]): string {
   const sorted = lateMs.toSorted((a, b) => a - b);
   const at = (part: number) => sorted[Math.floor(part * (sorted.length - 1))];
-  return `${sorted.length} jobs are late by ${at(0.5)} ms (p50), ${at(0.99)} ms (p99), at most ${
-    at(1)
-  } ms`;
+  const longestMs = at(1);
+  const p99 = at(0.99);
+  const p50 = at(0.5);
+  return `${sorted.length} jobs are late by ${p50} ms (p50), ${p99} ms (p99), at most ${longestMs} ms`;
 }
 
 Deno.test("Delayed messages don't block others, are never delivered early, and survive a leader failure", async () => {

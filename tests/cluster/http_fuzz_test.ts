@@ -63,10 +63,9 @@ async function whyNoFuzzer(): Promise<string | null> {
 
 const missing = await whyNoFuzzer();
 
+const SKIP_NOTE = missing === null ? "" : ` (skipped: ${missing})`;
 Deno.test({
-  name: `The HTTP API conforms to its OpenAPI document${
-    missing === null ? "" : ` (skipped: ${missing})`
-  }`,
+  name: `The HTTP API conforms to its OpenAPI document${SKIP_NOTE}`,
   ignore: missing !== null,
   fn: () =>
     inFolder(async (folder) => {

@@ -85,9 +85,8 @@ function withExtraByte(issued: Issued): Issued {
 }
 
 function pemOf(der: number[]): string {
-  return `-----BEGIN CERTIFICATE-----\n${
-    Uint8Array.from(der).toBase64()
-  }\n-----END CERTIFICATE-----\n`;
+  const encoded = Uint8Array.from(der).toBase64();
+  return `-----BEGIN CERTIFICATE-----\n${encoded}\n-----END CERTIFICATE-----\n`;
 }
 
 /** Creates the chains in `folder`. */

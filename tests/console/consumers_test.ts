@@ -248,10 +248,9 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
 
 const whyNoPython = await whyNoClient("python");
 
+const SKIP_NOTE = whyNoPython ? ` (skipped: ${whyNoPython})` : WHY_SKIPPED;
 Deno.test({
-  name: `The console explains lag, and manages queues${
-    whyNoPython ? ` (skipped: ${whyNoPython})` : WHY_SKIPPED
-  }`,
+  name: `The console explains lag, and manages queues${SKIP_NOTE}`,
   ignore: BROWSER_PATH === null || whyNoPython !== null,
   sanitizeOps: false,
   sanitizeResources: false,

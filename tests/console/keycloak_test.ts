@@ -79,12 +79,13 @@ Deno.test(`An administrator from Keycloak gives a group one topic${WHY_SKIPPED}`
   );
   const [port, raftPort] = findFreePorts(2);
   const url = `http://localhost:${port}/`;
+  const issuerUrl = await startKeycloak(cleanup, {
+    folder,
+    url,
+  });
   const flags =
     `--node-id 1 --data-dir ${folder}/node --client-port ${port} --raft-port ${raftPort} --audit-log ${folder}/audit ` +
-    `--oidc-issuer ${await startKeycloak(cleanup, {
-      folder,
-      url,
-    })} --oidc-audience walrus --oidc-groups-claim realm_access.roles ` +
+    `--oidc-issuer ${issuerUrl} --oidc-audience walrus --oidc-groups-claim realm_access.roles ` +
     `--oidc-client-id walrus-console --oidc-console-url ${url}`;
   const node = startProgram([
     Deno.execPath(),

@@ -64,9 +64,8 @@ Deno.test({
         await python("write");
         await python("evolve");
         for (const [topic, json] of Object.entries(SENT)) {
-          const target = `${url}v1/topics/${topic}/messages?valueSchema=latest${
-            topic === "protobuf" ? "/Order" : ""
-          }`;
+          const messageType = topic === "protobuf" ? "/Order" : "";
+          const target = `${url}v1/topics/${topic}/messages?valueSchema=latest${messageType}`;
           assert.match(
             await run("curl", "-s", "-d", json.replace('"Riga"', "7"), target),
             /"status":400.*city/,

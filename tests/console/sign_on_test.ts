@@ -19,10 +19,9 @@ import { assertUsable, BROWSER_PATH, WHY_SKIPPED, withBrowser } from "./browser.
 const MISSING = whyNotInstalled("nginx");
 const PASSWORD = "a long cluster password";
 
+const SKIP_NOTE = MISSING === null ? WHY_SKIPPED : ` (skipped: ${MISSING})`;
 Deno.test({
-  name: `A person signs on to the console until the provider disables them${
-    MISSING === null ? WHY_SKIPPED : ` (skipped: ${MISSING})`
-  }`,
+  name: `A person signs on to the console until the provider disables them${SKIP_NOTE}`,
   ignore: MISSING !== null || BROWSER_PATH === null,
   // Playwright's process and timers briefly outlive the test.
   sanitizeOps: false,
@@ -63,9 +62,9 @@ Deno.test({
       const locations = ["", "v1/sign-on", "v1/sign-on-callback"].map((path, i) =>
         `location /walrus/${path} { proxy_pass http://127.0.0.1:${clientPorts[i]}/${path}; }`
       );
-      const settings = `server { listen ${port}; proxy_set_header Host $http_host; ${
-        locations.join(" ")
-      } }`;
+      const allLocations = locations.join(" ");
+      const settings =
+        `server { listen ${port}; proxy_set_header Host $http_host; ${allLocations} }`;
       await withProxyProcess(
         { folder, port, program: "nginx", settings },
         () =>

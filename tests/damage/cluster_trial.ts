@@ -58,9 +58,9 @@ export async function runClusterTrial(
 
     const isKilled = random.chance(0.8);
     if (isKilled) await killAll([victim, intact]);
-    else {await Promise.all([victim, intact].map((node) =>
-        node.stop({ timeoutMs: STOP_TIMEOUT_MS })
-      ));}
+    else {
+      await Promise.all([victim, intact].map((node) => node.stop({ timeoutMs: STOP_TIMEOUT_MS })));
+    }
     const damage = damageDirectory(readStore(dataDir), { older, random });
     writeDamage(`${dataDir}/${damage.name}`, damage);
     const last = random.pick([intact, intact, behind, victim]);

@@ -90,9 +90,8 @@ export class Site {
    */
   async shell(script: string): Promise<{ success: boolean; text: string }> {
     const { args, program } = launchOptions(Deno.env.get("WALRUS_EXECUTABLE"));
-    const define = `program=("$@"); walrus() { timeout ${
-      TIMEOUT_MS / 1000
-    } "\${program[@]}" "$@"; }`;
+    const timeoutSeconds = TIMEOUT_MS / 1000;
+    const define = `program=("$@"); walrus() { timeout ${timeoutSeconds} "\${program[@]}" "$@"; }`;
     const { stderr, stdout, success } = await new Deno.Command("bash", {
       args: ["-ec", `${define}\n${script}`, "bash", program, ...args],
       cwd: this.folder,

@@ -88,15 +88,15 @@ Deno.test("The chart's probes, Job, metrics and CLI work if certificates are req
     });
     await node.ready({ timeoutMs: READY_TIMEOUT_MS });
     const { args, program } = launchOptions(undefined);
-    const run = (script: string, env: object) =>
-      shell(
+    const run = (script: string, env: object) => {
+      const variables = Object.entries(env).map((pair) => pair.join("=")).join(" ");
+      return shell(
         folder,
-        `export WALRUS_ADDR=${node.clientAddress} ${
-          Object.entries(env).map((pair) => pair.join("=")).join(" ")
-        }
+        `export WALRUS_ADDR=${node.clientAddress} ${variables}
         walrus() { ${program} ${args.join(" ")} "$@"; }
         ${script}`,
       );
+    };
     const curl = (rest: string) =>
       shell(
         folder,

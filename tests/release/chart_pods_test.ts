@@ -26,10 +26,9 @@ const VALUES = {
   extraEnv: [{ name: "WALRUS_BACKUP_INTERVAL_MS", value: "1000" }],
 };
 const EXTERNAL_HOSTS = IDS.map((id) => `kafka-${id}.example.com`);
+const FIRST_HOST = EXTERNAL_HOSTS[0];
 const KCAT =
-  `kcat -b ${
-    EXTERNAL_HOSTS[0]
-  }:9094 -m 30 -X security.protocol=SASL_SSL -X ssl.ca.location=secrets/walrus-tls/ca.crt ` +
+  `kcat -b ${FIRST_HOST}:9094 -m 30 -X security.protocol=SASL_SSL -X ssl.ca.location=secrets/walrus-tls/ca.crt ` +
   "-X ssl.endpoint.identification.algorithm=https -X sasl.mechanism=SCRAM-SHA-256 -X sasl.username=billing " +
   "-X sasl.password=$(cat secrets/billing/password)";
 
@@ -111,10 +110,9 @@ class Site {
   /** Produces a message from outside, and waits until the backup has it. */
   async produce(message: string): Promise<void> {
     await this.pods.fromOutside(EXTERNAL_HOSTS, `echo ${message} | ${KCAT} -P -t orders -p 0`);
+    const clusterId = this.identity()!.clusterId;
     await this.pods.get(1).waitFor(
-      `walrus dump orders --bucket ${BUCKET} --cluster ${
-        this.identity()!.clusterId
-      } | grep ${message}`,
+      `walrus dump orders --bucket ${BUCKET} --cluster ${clusterId} | grep ${message}`,
     );
   }
 

@@ -38,11 +38,10 @@ export async function tool(
 ): Promise<string> {
   const path = `${PREFIX}/bin/${name}`;
   if (!existsSync(path)) {
+    const packages = PACKAGES.join(" ");
     await shell(
       ROOT,
-      `micromamba create -qy -p "${PREFIX}" --override-channels -c conda-forge ${
-        PACKAGES.join(" ")
-      }`,
+      `micromamba create -qy -p "${PREFIX}" --override-channels -c conda-forge ${packages}`,
     );
   }
   return path;

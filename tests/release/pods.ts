@@ -74,9 +74,8 @@ export class Pods implements AsyncDisposable {
         restrict(config, ...mounts);
         const { linux, process, root } = config;
         root.path = `${this.#folder}/bundle/rootfs`;
-        linux.namespaces.find(({ type }) => type === "network")!.path = `/proc/${
-          this.#holders[id]
-        }/ns/net`;
+        const holder = this.#holders[id];
+        linux.namespaces.find(({ type }) => type === "network")!.path = `/proc/${holder}/ns/net`;
         process.user = { uid: securityContext.runAsUser, gid: securityContext.runAsGroup };
         process.args = [...container.command ?? [process.args[0]], ...container.args];
         process.env.push(...this.#environmentOf(id));
@@ -203,9 +202,8 @@ export class Pods implements AsyncDisposable {
     );
     for (const { mountPath: destination, name } of volumeMounts) {
       const volume = volumes.find((one: Manifest) => one.name === name);
-      const source = `${this.#folder}/${
-        volume?.secret ? `secrets/${volume.secret.secretName}` : `${id}/${name}`
-      }`;
+      const relativePath = volume?.secret ? `secrets/${volume.secret.secretName}` : `${id}/${name}`;
+      const source = `${this.#folder}/${relativePath}`;
       mounts.push({ source, destination });
       if (volume === undefined) {
         await shell(

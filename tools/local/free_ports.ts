@@ -33,10 +33,9 @@ export function findFreePorts(count: number): number[] {
 export function mustBeFree(ports: readonly number[]): void {
   const used = ports.filter((port) => !isFree(port));
   if (used.length === 0) return;
+  const usedPorts = used.join(" and ");
   throw new FailureError(
-    `Another program uses port ${
-      used.join(" and ")
-    }. Stop it first: a node may already be running.`,
+    `Another program uses port ${usedPorts}. Stop it first: a node may already be running.`,
   );
 }
 

@@ -73,10 +73,9 @@ export class Provider {
     const { keys, signOn, url } = this.config;
     const document = await this.#get(`${url.replace(/\/$/, "")}/.well-known/openid-configuration`);
     if (document.issuer !== url) {
+      const actual = JSON.stringify(document.issuer);
       throw new Error(
-        `the provider's issuer is ${
-          JSON.stringify(document.issuer)
-        }, but --oidc-issuer is "${url}": they must be equal`,
+        `the provider's issuer is ${actual}, but --oidc-issuer is "${url}": they must be equal`,
       );
     }
     for (

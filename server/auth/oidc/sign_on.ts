@@ -213,13 +213,9 @@ export class SignOn {
       }
       const isRefusal = error instanceof oauth.AuthorizationResponseError ||
         error instanceof oauth.ResponseBodyError;
-      throw new UnauthenticatedError(
-        isRefusal
-          ? `the provider refused the sign-on: ${
-            printableJson(`${error.error} ${error.error_description ?? ""}`.trim().slice(0, 500))
-          }`
-          : `the sign-on failed: ${errorMessage(error)}`,
-      );
+      if (!isRefusal) throw new UnauthenticatedError(`the sign-on failed: ${errorMessage(error)}`);
+      const reason = `${error.error} ${error.error_description ?? ""}`.trim().slice(0, 500);
+      throw new UnauthenticatedError(`the provider refused the sign-on: ${printableJson(reason)}`);
     } finally {
       this.#exchanges.splice(this.#exchanges.indexOf(network), 1);
     }

@@ -216,9 +216,8 @@ function reasonOf(
     const { claim, payload, reason } = error;
     if (reason === "check_failed" && (claim === "exp" || claim === "nbf")) {
       const time = new Date(payload[claim]! * 1000).toJSON();
-      return `it ${
-        claim === "exp" ? "expired at" : "is not valid before"
-      } ${time}, and the node's time is ${currentDate.toJSON()}`;
+      const relation = claim === "exp" ? "expired at" : "is not valid before";
+      return `it ${relation} ${time}, and the node's time is ${currentDate.toJSON()}`;
     }
   }
   return quoted(errorMessage(error).replaceAll('"', "")).replaceAll('"', "");
@@ -227,10 +226,9 @@ function reasonOf(
 function identityOf(claims: JWTPayload, config: IssuerConfig): ExternalIdentity {
   const user = claimAt(claims, config.userClaim);
   if (typeof user !== "string" || user === "") {
+    const shownUser = quoted(user);
     throw invalid(
-      `its claim ${config.userClaim} is ${
-        quoted(user)
-      }: name a claim with a string in --oidc-user-claim`,
+      `its claim ${config.userClaim} is ${shownUser}: name a claim with a string in --oidc-user-claim`,
     );
   }
   // ⛔ Many providers let a user enter any address.

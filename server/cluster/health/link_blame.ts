@@ -55,11 +55,10 @@ export function blameLinks(
     if (down.length === 0 && worst.length > 1 && !(blamesTies && hasWitness)) break;
     for (const [node, peers] of worst) {
       const ids = [...peers].sort((a, b) => a - b).join(", ");
+      const plural = peers.size === 1 ? "" : "s";
       blamed.set(
         node,
-        `its network to node${
-          peers.size === 1 ? "" : "s"
-        } ${ids} is cut, unstable or slow, or drops large packets`,
+        `its network to node${plural} ${ids} is cut, unstable or slow, or drops large packets`,
       );
     }
     links = links.filter((ends) => !ends.some((node) => blamed.has(node)));

@@ -268,11 +268,10 @@ async function requireRunnableCluster(
     }
     await sleep(clock, JOIN_RETRY_MS, signal);
   }
+  const remedy = upgradePathFrom(version);
   throw new RejectedError(
     `the cluster has metadata version ${version} or older, but this release needs ${METADATA_FORMAT_MIN} or later. ` +
-      `${
-        upgradePathFrom(version)
-      }. This node has not joined. If the upgrade is already finalized, start it again`,
+      `${remedy}. This node has not joined. If the upgrade is already finalized, start it again`,
   );
 }
 
@@ -389,11 +388,10 @@ async function requireReachable(
       failure.peerRejection?.code === RejectionCode.sameId);
   // A rejection is the expected result, because the new node belongs to no cluster yet.
   if (!isMember && !(failure instanceof PeerUnavailableError)) return;
+  const finding = isMember ? "another node is listening there" : "it is unreachable there";
   throw new UnavailableError(
     `node ${id} advertises the address ${formatAddress(address)}, but ` +
-      `${
-        isMember ? "another node is listening there" : "it is unreachable there"
-      }: start it with the correct ` +
+      `${finding}: start it with the correct ` +
       `--raft-advertise-host`,
   );
 }

@@ -148,7 +148,9 @@ export class Membership {
   }
 
   #handleAnnounced(): void {
-    if (this.#isRegistered()) { for (const resolve of this.#onRegistered.splice(0)) resolve(); }
+    if (this.#isRegistered()) {
+      for (const resolve of this.#onRegistered.splice(0)) resolve();
+    }
     if (this.#onAnnounced.length === 0 || !this.#isAnnounced()) return;
     for (const resolve of this.#onAnnounced.splice(0)) resolve();
   }

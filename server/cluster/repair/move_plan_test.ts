@@ -49,7 +49,9 @@ function rebalance(state: MetadataState, volumeOf?: (node: number) => Volume): n
     const segments = [...newestFirst(state)].flatMap(({ segment }) => segment ?? []);
     for (const segment of segments) plan.count(partition, segment, true);
     isBalancing = plan.moves.length === 0;
-    if (isBalancing) { for (const segment of segments) plan.balance(partition, segment); }
+    if (isBalancing) {
+      for (const segment of segments) plan.balance(partition, segment);
+    }
     if (plan.moves.length === 0) return moves;
     for (const { from, segment, to } of plan.moves) {
       const zones = () => zoneCount(topology, partition.segments[segment - 1]!.replicas);

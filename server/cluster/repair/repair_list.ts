@@ -239,11 +239,10 @@ export class RepairList {
   }
 
   #maybeSuspectAll(state: MetadataState, view: RepairView): void {
-    const nodes = [...state.nodes.keys()].map((id) =>
-      `${id} ${view.isLive(id)} ${view.isLost(id)} ${view.isAwaited?.(id)} ${
-        state.draining.has(id)
-      }`
-    ).join();
+    const nodes = [...state.nodes.keys()].map((id) => {
+      const isDraining = state.draining.has(id);
+      return `${id} ${view.isLive(id)} ${view.isLost(id)} ${view.isAwaited?.(id)} ${isDraining}`;
+    }).join();
     if (nodes === this.#fingerprint && !this.#needsFullScan) return;
     this.#fingerprint = nodes;
     this.#needsFullScan = false;

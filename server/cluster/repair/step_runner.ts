@@ -228,10 +228,9 @@ export class StepRunner {
     const floorBytes = Math.ceil(freeRatioFloorOf(state, segment, view) * volume.sizeBytes);
     if (freeBytes - neededBytes < floorBytes) {
       this.#pendingBytes.delete(step);
+      const availableBytes = Math.max(0, freeBytes);
       throw new CopyPostponedError(
-        `node ${step.node} has ${
-          Math.max(0, freeBytes)
-        } bytes free. The copy needs ${neededBytes} bytes, ` +
+        `node ${step.node} has ${availableBytes} bytes free. The copy needs ${neededBytes} bytes, ` +
           `and ${floorBytes} bytes must remain free for appends. Add disk space or nodes, or delete data`,
       );
     }
@@ -330,11 +329,12 @@ export class StepRunner {
     }
     const intact = completeDigests();
     if (intact.length < needed || !intact.every((digest) => isSameDigest(digest, intact[0]!))) {
-      const results = survivors.map((id) =>
-        `node ${id}: ${
-          digests.has(id) ? describe(digests.get(id)!) : errors.get(id) ?? "not queried"
-        }`
-      );
+      const results = survivors.map((id) => {
+        const result = digests.has(id)
+          ? describe(digests.get(id)!)
+          : errors.get(id) ?? "not queried";
+        return `node ${id}: ${result}`;
+      });
       throw new Error(
         `cannot drop the replica on node ${node} until ${needed} others have the same ${end} log records ` +
           `(${results.join("; ")})`,

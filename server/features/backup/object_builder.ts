@@ -82,8 +82,9 @@ export async function writeBody(
     }
     Object.assign(fingerprint, { lengthBytes, checksum });
   }
-  if (target === null) { for await (const _ of withFingerprint()); }
-  else await store.put(target.name, withFingerprint(), { isCreateOnly: target.isCreateOnly });
+  if (target === null) {
+    for await (const _ of withFingerprint());
+  } else await store.put(target.name, withFingerprint(), { isCreateOnly: target.isCreateOnly });
 }
 
 async function* bodyOf(plan: ObjectPlan, reader: Reader): AsyncGenerator<Uint8Array> {

@@ -337,7 +337,9 @@ export class Uploads {
       running.add(job);
     }
     await Promise.all(running);
-    if (failure !== null) { for (const upload of uploads) upload.reason = failure; }
+    if (failure !== null) {
+      for (const upload of uploads) upload.reason = failure;
+    }
   }
 
   /**

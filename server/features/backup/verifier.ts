@@ -238,9 +238,8 @@ function corruptionText(
   if (replaced.length > 0) {
     const names = replaced.slice(0, LISTED_OBJECTS_MAX);
     const others = replaced.length - names.length;
-    return `replaced in the bucket: ${names.join(", ")}${
-      others > 0 ? `, and ${others} more` : ""
-    }` +
+    const more = others > 0 ? `, and ${others} more` : "";
+    return `replaced in the bucket: ${names.join(", ")}${more}` +
       ". Delete the listed objects, and they will be uploaded again";
   }
   const count = objects.length + stored.length + gaps.length;

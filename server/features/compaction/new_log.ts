@@ -60,10 +60,9 @@ export function otherReplicasFor(context: CompactionNeeds, partition: PartitionI
   if (nodes.includes(nodeId) && nodes.length >= needed) {
     return nodes.filter((id) => id !== nodeId);
   }
+  const availableIds = available.join(", ");
   throw new UnavailableError(
-    `a compacted segment needs ${needed} nodes, including node ${nodeId}; available: ${
-      available.join(", ")
-    }`,
+    `a compacted segment needs ${needed} nodes, including node ${nodeId}; available: ${availableIds}`,
   );
 }
 

@@ -106,10 +106,9 @@ export class AclSync {
     try {
       return new AclSync(context, { acls: await other.acls(), clusterId });
     } catch (error) {
+      const reason = (error as Error).message;
       throw new UnavailableError(
-        `the mirror ${mirror.spec.name} can't read the ACLs; repair or remove it: ${
-          (error as Error).message
-        }`,
+        `the mirror ${mirror.spec.name} can't read the ACLs; repair or remove it: ${reason}`,
       );
     } finally {
       other.close();
@@ -142,11 +141,10 @@ export class AclSync {
         return;
       }
       for (const topic of await this.#exposedBy(grant, topics)) {
+        const aclText = textOf(grant);
         reasons.set(
           topic,
-          `the source refuses what ${
-            textOf(grant)
-          } allows here. The status has the command to revoke it`,
+          `the source refuses what ${aclText} allows here. The status has the command to revoke it`,
         );
       }
     });
@@ -182,10 +180,9 @@ export class AclSync {
             this.#rights!.granted(acl, { topic, user })
           ),
         ];
+        const aclText = textOf(grant);
         const { text } = listing(
-          `The ACL ${
-            textOf(grant)
-          } is replaced with one for each other topic that it covers now, because the source refuses it for`,
+          `The ACL ${aclText} is replaced with one for each other topic that it covers now, because the source refuses it for`,
           exposed,
         );
         narrowings.push({ user, add, remove: [acl], text });

@@ -109,7 +109,9 @@ export class Copier {
       );
     }
     const copies = [...this.copies.values()];
-    if (this.#deps.isPaused()) { for (const copy of copies) copy.onPaused(); }
+    if (this.#deps.isPaused()) {
+      for (const copy of copies) copy.onPaused();
+    }
     const unsettled = copies.filter((copy) => copy.needsMaintenance);
     if (unsettled.length > 0 && this.#loads < LOADS_MAX) {
       this.#loads++;

@@ -45,9 +45,9 @@ export async function findDivergence(session: MirrorSession): Promise<MirrorProb
       list.push(`${topic}/${index} from offset ${first} to ${end.offset - 1}`);
     }
   }
-  const advice = `Point their producer to this cluster, and resend them. To end this watch, run: ${
-    commandOf(spec.name, "remove")
-  }`;
+  const removeCommand = commandOf(spec.name, "remove");
+  const advice =
+    `Point their producer to this cluster, and resend them. To end this watch, run: ${removeCommand}`;
   const problems: MirrorProblem[] = [{
     kind: "diverged",
     ...listing("the source has records that came too late for the promotion", late),

@@ -171,10 +171,9 @@ export class MirrorAdmin implements Mirrors {
     }, COMMAND_LIMIT);
     const diverged = topics.find((topic) => topic.mirror?.stops.some((stop) => !isSkippable(stop)));
     if (partitions > 0 || diverged === undefined) return { partitions };
+    const recopyCommand = commandOf(mirror, `recopy ${diverged.name}`);
     throw new RejectedError(
-      `the copy of ${diverged.name} has records that the source no longer has, so it can't continue: run ${
-        commandOf(mirror, `recopy ${diverged.name}`)
-      }`,
+      `the copy of ${diverged.name} has records that the source no longer has, so it can't continue: run ${recopyCommand}`,
     );
   }
 

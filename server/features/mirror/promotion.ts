@@ -87,12 +87,10 @@ export class Promoter {
       this.#isAbandoned = true;
       const obstacles = Array.from(this.#obstacles, ([text, names]) => listing(text, names).text);
       if (obstacles.length > 0 && !isForced) {
+        const reasons = obstacles.join("; ");
+        const excludeCommand = commandOf(name, "start --exclude PATTERN");
         throw new RejectedError(
-          `nothing was promoted, because ${
-            obstacles.join("; ")
-          }; retry when that has ended, leave a topic behind with ${
-            commandOf(name, "start --exclude PATTERN")
-          }, or pass --force`,
+          `nothing was promoted, because ${reasons}; retry when that has ended, leave a topic behind with ${excludeCommand}, or pass --force`,
         );
       }
       if (isForced) {
@@ -273,10 +271,9 @@ export class Promoter {
     }
     // ⛔ MR16. After the promotion, `check` would no longer report them.
     for (const text of await acls?.readersOf(this.#topics.map(({ name }) => name)) ?? []) {
+      const statusCommand = commandOf(this.#request.name, "status");
       this.#object(
-        `the source has withdrawn rights to read these topics (${
-          commandOf(this.#request.name, "status")
-        })`,
+        `the source has withdrawn rights to read these topics (${statusCommand})`,
         text,
       );
     }

@@ -181,9 +181,8 @@ export class RunningMirror implements MirrorSession {
       return { kind: "waiting", text, names: [], advice };
     }
     const text = `failed to follow the source's ${sync.what}: ${message}`;
-    const advice = `It is retried. To change the address, run: ${
-      commandOf(name, "start --from HOST:PORT")
-    }`;
+    const startCommand = commandOf(name, "start --from HOST:PORT");
+    const advice = `It is retried. To change the address, run: ${startCommand}`;
     return { kind: "failing", text, names: [], advice };
   }
 

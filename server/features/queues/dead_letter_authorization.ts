@@ -35,10 +35,9 @@ export function authorizeDeadLetters(
     const acls = grantedAclsOf(user);
     const deny = (action: string): never => {
       const choice = isTopic ? `dead-letter topic ${topic}` : "message copies in dead letters";
+      const userName = user.split(GRANTEE_SEPARATOR)[0];
       throw new RejectedError(
-        `user ${
-          user.split(GRANTEE_SEPARATOR)[0]
-        } configured ${choice}, but is not authorized to ${action}: ` +
+        `user ${userName} configured ${choice}, but is not authorized to ${action}: ` +
           `grant the ACL, or set ${setting} as an authorized user`,
       );
     };

@@ -173,7 +173,9 @@ export class LeaderQueues {
     }
     for (const name of this.#empty) if (!this.#hasQueues(name)) this.#empty.delete(name);
     for (const name of [...this.#partitions.keys()]) this.#syncPartition(name);
-    if (change === null) { for (const name of partitions.keys()) this.#syncPartition(name); }
+    if (change === null) {
+      for (const name of partitions.keys()) this.#syncPartition(name);
+    }
   }
 
   #syncPartition(name: string): void {

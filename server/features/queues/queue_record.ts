@@ -288,7 +288,9 @@ export function decodeQueues(bytes: Uint8Array, at: CurrentTime): Map<number, St
     const queue = queues.get(id) ?? QueueState.at(0).stored;
     if (sections === 0) queues.delete(id);
     else queues.set(id, queue);
-    if (sections & HAS_TOTALS) { for (const name of TOTALS) queue[name] = readVarint(reader); }
+    if (sections & HAS_TOTALS) {
+      for (const name of TOTALS) queue[name] = readVarint(reader);
+    }
     if (sections & HAS_DEAD_LETTERS) readDeadLetters(reader, queue);
     if (sections & HAS_LISTS) readLists(reader, queue);
     if (sections & HAS_RUNS) queue.runs = readSplices(reader, { before: queue.runs, at });

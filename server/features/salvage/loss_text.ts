@@ -58,9 +58,8 @@ export function readErrorsText(
   { unreadableOn = [] }: { unreadableOn?: number[] | undefined },
 ): string | null {
   if (unreadableOn.length === 0) return null;
-  return `The data is unreadable: its sectors fail with read errors (EIO) on node ${
-    unreadableOn.join(" and ")
-  }`;
+  const nodeIds = unreadableOn.join(" and ");
+  return `The data is unreadable: its sectors fail with read errors (EIO) on node ${nodeIds}`;
 }
 
 /** Names a damaged segment: `orders, partition 0, segment 3`. */

@@ -179,12 +179,14 @@ export class PatchedLog {
     const endOffset = baseOffset + end;
     const last = this.lost.at(-1);
     if (last?.endOffset === firstOffset) last.endOffset = endOffset;
-    else {this.lost.push({
+    else {
+      this.lost.push({
         firstOffset,
         endOffset,
         fromMs: timestampMs < 0 ? null : timestampMs,
         untilMs: null,
-      });}
+      });
+    }
     if (end < count!) return addGap(this.#out, { gap: end - first, timestampMs });
     // The lost range reaches the end of the segment, so put a dummy transaction marker at its last
     // offset. A Kafka consumer advances only by batches, and might otherwise never reach the end of

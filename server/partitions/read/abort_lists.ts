@@ -164,11 +164,10 @@ async function readFromAnySource(
   const info = partition && segmentOf(partition, requested.segment);
   // Use a non-retriable error. Otherwise clients would retry forever without seeing the cause.
   if (info !== undefined && isHole(info)) {
+    const nextOffset = info.baseOffset + info.count!;
     throw new RemoteCorruptionError(
       `the outcome of earlier transactions is unknown because segment ${info.number} of ${requested.partition} ` +
-        `was missing from the restored backup: seek to offset ${
-          info.baseOffset + info.count!
-        }, or use read_uncommitted`,
+        `was missing from the restored backup: seek to offset ${nextOffset}, or use read_uncommitted`,
     );
   }
   const rank = (node: number) => node === nodeId ? -1 : routes.rankOf(node);

@@ -232,10 +232,9 @@ async function callReplicas(
       if (error instanceof RemoteError && errorCodeOf(error) === "unavailable") rejection = error;
     }
   }
+  const replicaIds = segment.replicas.join(", ");
   throw new UnavailableError(
-    `failed to read segment ${segment.number} of ${request.partition} from its replicas (${
-      segment.replicas.join(", ")
-    }): ` +
+    `failed to read segment ${segment.number} of ${request.partition} from its replicas (${replicaIds}): ` +
       (failure as Error).message,
     { cause: rejection },
   );

@@ -93,11 +93,10 @@ export class HttpServer implements SessionServer {
       )
       : invalidRequest("malformed HTTP/1.1 request");
     const text = `${JSON.stringify(problemOf(problem))}\n`;
+    const lengthBytes = Buffer.byteLength(text);
     stream.end(
       `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status]}\r\nConnection: close\r\n` +
-        `Content-Type: ${PROBLEM_TYPE}\r\nContent-Length: ${
-          Buffer.byteLength(text)
-        }\r\n\r\n${text}`,
+        `Content-Type: ${PROBLEM_TYPE}\r\nContent-Length: ${lengthBytes}\r\n\r\n${text}`,
     );
   }
 

@@ -174,11 +174,12 @@ function mappingOf(source: Schema, type: avro.Type, named: Map<avro.Type, Mappin
   if (type instanceof avro.types.MapType) {
     const values = mappingOf(schema.values!, type.valuesType as avro.Type, named);
     return {
-      print: (map: Members) =>
-        `{${
-          Object.entries(map).map(([key, value]) => `${JSON.stringify(key)}:${values.print(value)}`)
-            .join()
-        }}`,
+      print: (map: Members) => {
+        const members = Object.entries(map).map(([key, value]) =>
+          `${JSON.stringify(key)}:${values.print(value)}`
+        );
+        return `{${members.join()}}`;
+      },
       parse: (json, at) =>
         Object.fromEntries(
           Object.entries(membersOf(json, at)).map((

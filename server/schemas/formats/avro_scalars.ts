@@ -125,9 +125,9 @@ function timeOf([before, after]: readonly [string, string], unitNs: bigint): Sca
     if (date === undefined || (before !== "" && day !== 0n)) return `${value}`;
     const ns = Number(rest * unitNs);
     const digits = (number: number, count = 2) => `${Math.floor(number)}`.padStart(count, "0");
-    const text = `${date}T${digits(ns / 3600e9)}:${digits(ns / 60e9 % 60)}:${
-      digits(ns / 1e9 % 60)
-    }.${digits(ns % 1e9, 9).slice(0, fractionDigits)}Z`;
+    const seconds = digits(ns / 1e9 % 60);
+    const fraction = digits(ns % 1e9, 9).slice(0, fractionDigits);
+    const text = `${date}T${digits(ns / 3600e9)}:${digits(ns / 60e9 % 60)}:${seconds}.${fraction}Z`;
     return `"${text.slice(before.length, text.length - after.length)}"`;
   };
   const parse = (json: unknown) => {

@@ -38,10 +38,9 @@ export function jsonSchemaCodec(source: SchemaSource): Codec {
           ? b
           : a
       );
+      const reason = keyword === "false" ? "the schema doesn't allow this field" : error;
       throw new Error(
-        `$${instanceLocation.slice(1).replaceAll("/", ".")}: ${
-          keyword === "false" ? "the schema doesn't allow this field" : error
-        }`,
+        `$${instanceLocation.slice(1).replaceAll("/", ".")}: ${reason}`,
       );
     },
   };

@@ -171,10 +171,11 @@ async function append(
       : [],
   });
   const batch = writer.finish({ leaderEpoch: 0, crc32c });
-  return `${await call(
+  const appended = await call(
     site,
     (broker) => broker.openAppends().append(topic, batch),
-  )} ${key}=${value}`;
+  );
+  return `${appended} ${key}=${value}`;
 }
 
 function begin(site: Site, { id, topic }: { id: string; topic: string }) {

@@ -9,6 +9,7 @@ import { runProgram } from "../../processes.ts";
 import { makeClientCertificate, makeSelfSigned, openssl } from "../../cluster/certificates.ts";
 
 const PASSWORD = "sesame";
+const [LONG_O, LONG_OU, LONG_CN] = [..."ouc"].map((letter) => letter.repeat(64));
 /** The subjects in OpenSSL's syntax, by keystore. */
 const SUBJECTS = {
   plain: "/C=DE/ST=Bayern/L=Hof/street=Weg 1/O=Shop Ltd/OU=b/OU=a/CN=billing",
@@ -22,9 +23,7 @@ const SUBJECTS = {
   serial: "/serialNumber=0042/title=Gérant/CN=billing",
   domain: "/DC=test/DC=shop/UID=billing",
   // This principal has 255 bytes, which is the maximum on Walrus. Kafka accepts more.
-  long: `/O=${"o".repeat(64)}/OU=${"u".repeat(64)}/CN=${"c".repeat(64)}/emailAddress=${
-    "e".repeat(3)
-  }@shop.test`,
+  long: `/O=${LONG_O}/OU=${LONG_OU}/CN=${LONG_CN}/emailAddress=eee@shop.test`,
 };
 const KEYTOOL_SUBJECT =
   'CN=Zo\\C3\\A9+UID=7, EMAILADDRESS=zoe@shop.test, O="Shop, Inc.", DC=shop, C=FR';

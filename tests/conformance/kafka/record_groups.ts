@@ -61,11 +61,10 @@ async function record(
     for (const { reason, time } of group.rebalances.toReversed()) {
       lines.set(time + reason, [name, secondsAt(Date.parse(time)), reason]);
     }
-    const positions = group.offsets.map(({ committedOffset, lag, member }) =>
-      `${
-        member === null ? "" : memberIds.getOrInsert(member, memberIds.size)
-      }:${committedOffset}:${lag}`
-    );
+    const positions = group.offsets.map(({ committedOffset, lag, member }) => {
+      const memberNumber = member === null ? "" : memberIds.getOrInsert(member, memberIds.size);
+      return `${memberNumber}:${committedOffset}:${lag}`;
+    });
     lines.set(`${sample}`, [name, secondsAt(Date.now()), ...positions]);
     // deno-lint-ignore no-console
     for (const { text } of group.causes) console.log(name, secondsAt(Date.now()), text);

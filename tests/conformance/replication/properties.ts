@@ -35,10 +35,10 @@ export function checkSeal(model: Model, segment: SegmentModel): void {
     seal.mayHaveLost || !partition.isSynced ||
       model.holding(segment, seal.length) >= segment.responsesNeeded - segment.lostOn.size,
     "SealedIsReplicated",
-    () =>
-      `${name} is sealed at ${seal.length}, but only ${
-        model.holding(segment, seal.length)
-      } nodes have it`,
+    () => {
+      const holders = model.holding(segment, seal.length);
+      return `${name} is sealed at ${seal.length}, but only ${holders} nodes have it`;
+    },
   );
   hold(
     seal.cursor >= 0 && seal.cursor <= segment.base + seal.count,
@@ -93,9 +93,9 @@ export function checkMove(segment: SegmentModel, move: { from: number; to: numbe
   hold(
     to <= segment.base + segment.committedMessageCount,
     "ReadCursorBounds",
-    () =>
-      `${segment.name}: the cursor is at ${to}, ${
-        segment.base + segment.committedMessageCount
-      } are committed`,
+    () => {
+      const committedEnd = segment.base + segment.committedMessageCount;
+      return `${segment.name}: the cursor is at ${to}, ${committedEnd} are committed`;
+    },
   );
 }

@@ -71,10 +71,11 @@ function extend(
     need(
       segment.records[position + i] === records[i],
       "ReplicasAgree",
-      () =>
-        `the writer's record ${position + i} is ${segment.records[position + i]}, not ${
-          records[i]
-        }`,
+      () => {
+        const actual = records[i];
+        const expected = segment.records[position + i];
+        return `the writer's record ${position + i} is ${expected}, not ${actual}`;
+      },
     );
   }
   replica.length = position + records.length;

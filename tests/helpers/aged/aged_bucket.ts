@@ -93,7 +93,9 @@ export class AgedBucket implements ObjectStore {
 
   async put(name: string, body: ObjectBody, { isCreateOnly = false } = {}): Promise<void> {
     const parts = body instanceof Uint8Array ? [body] : [];
-    if (!(body instanceof Uint8Array)) { for await (const part of body) parts.push(part.slice()); }
+    if (!(body instanceof Uint8Array)) {
+      for await (const part of body) parts.push(part.slice());
+    }
     if (isCreateOnly && this.#find(name)) throw new ObjectStoreError("exists", `${name} exists`);
     this.#write(name, storedOf(concatBytes(parts).slice(), this.wallMs()));
   }

@@ -364,11 +364,11 @@ export class Scenario {
     const { core, applied } = this.#node(id);
     if (core === null) return this.#say(`${id} is down`);
     const { log, config, progress } = core.state;
+    const appliedText = applied.join(",") || "nothing";
+    const configuration = formatConfiguration(config);
     this.#say(
       `${id} ${roleOf(core)}, log ${log.baseIndex}..${log.lastIndex} of term ${log.lastTerm}, ` +
-        `durable ${log.stable}, committed ${log.committed}, ${formatConfiguration(config)}, has ${
-          applied.join(",") || "nothing"
-        }`,
+        `durable ${log.stable}, committed ${log.committed}, ${configuration}, has ${appliedText}`,
     );
     for (const [peer, { state, match, next, inflight }] of progress) {
       this.#say(`  ${peer}: ${state}, match ${match}, next ${next}, ${inflight.count} in flight`);

@@ -149,11 +149,10 @@ export async function runLastingFault(
   await wait(RESUME_MS + (isOneLink ? TIE_MS : 0));
   for (const endMs = clock.nowMs() + SETTLED.forMs; clock.nowMs() < endMs; await wait(250)) {
     for (const { error, lastMs, name } of clients) {
+      const sinceMs = Math.round(lastMs - startMs);
       assert.ok(
         clock.nowMs() - lastMs <= SETTLED.pauseMsMax,
-        `node ${id} is sick, and ${name} is stuck since ${
-          Math.round(lastMs - startMs)
-        } ms: ${error}`,
+        `node ${id} is sick, and ${name} is stuck since ${sinceMs} ms: ${error}`,
       );
     }
   }

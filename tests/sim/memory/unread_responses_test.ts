@@ -253,11 +253,13 @@ Deno.test("A node does not buffer a maximum-size request per client that does no
     for (const client of clients) send(client, [start, padding]).then(() => received++, () => {});
     await clock.runFor(100);
     if (received === 1) assert.ok(small.hasWaiters, sample.name);
-    else {assert.match(
+    else {
+      assert.match(
         await clock.settle(firstBytesOf(clients[0]!)),
         /^HTTP\/1.1 413 /,
         sample.name,
-      );}
+      );
+    }
     for (const client of clients) client.close();
     await clock.runFor(100);
   }

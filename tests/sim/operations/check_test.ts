@@ -206,7 +206,9 @@ Deno.test("No background job fails after a failover or a brief loss of quorum", 
     await cluster.write(20);
     for (const machine of victims) machine.crash();
     for (let second = 0; second < 30; second++) {
-      if (second === 20) { for (const machine of victims) machine.start(); }
+      if (second === 20) {
+        for (const machine of victims) machine.start();
+      }
       await cluster.wait(1000);
       assert.deepEqual(jobs().filter(({ problem }) => problem && problem.severity !== "note"), []);
       failures += jobs().filter((job) => job.failures > 0).length;

@@ -155,9 +155,8 @@ export function describeFinding({ assertion, isFound }: PlantedBugFinding): stri
 export function summarizeFindings(findings: readonly PlantedBugFinding[]): string {
   const others = findings.filter(({ assertion }) => assertion === null);
   const checked = others.filter(({ isFound }) => isFound).length;
-  return `${findings.length} planted bugs: ${
-    findings.length - others.length
-  } stopped by an assertion, ` +
+  const expectedCount = findings.length - others.length;
+  return `${findings.length} planted bugs: ${expectedCount} stopped by an assertion, ` +
     `${checked} found by a checker, ${others.length - checked} not found`;
 }
 

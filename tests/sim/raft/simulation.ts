@@ -451,10 +451,9 @@ class Simulation implements SimWorld {
     return this.nodes.map(({ id, core }) => {
       if (core === null) return `  node ${id} is down`;
       const { log, config } = core.state;
+      const configuration = formatConfiguration(config);
       return `  node ${id} ${core.role} term ${core.term} leader ${core.leader} last ${log.lastIndex} ` +
-        `committed ${log.committed} applied ${log.applied} base ${log.baseIndex} ${
-          formatConfiguration(config)
-        }` +
+        `committed ${log.committed} applied ${log.applied} base ${log.baseIndex} ${configuration}` +
         [...core.state.progress].map(([peer, { state, match, next }]) =>
           ` [${peer} ${state} ${match}/${next}]`
         ).join("");

@@ -251,7 +251,9 @@ function delayAppends(machine: Machine): () => void {
   };
   return () => {
     Reflect.deleteProperty(replicas, "append");
-    if (machine.node === node) { for (const deliver of held.splice(0)) deliver(); }
+    if (machine.node === node) {
+      for (const deliver of held.splice(0)) deliver();
+    }
   };
 }
 

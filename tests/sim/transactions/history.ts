@@ -132,10 +132,11 @@ function problemsOf(
     const found = values.map((value) => Number(value.split(" ")[2]));
     if (`${found}` === `${inputs}`) return [];
     const at = [...found, -1].findIndex((input, at) => input !== inputs[at]);
+    const actual = values[at];
+    const output = outputs[index];
+    const inputValue = inputs[at];
     return [
-      `${name} is at ${position}. Its message ${at} in ${outputs[index]} is "${
-        values[at]
-      }", and its input ${at} is ${inputs[at]}`,
+      `${name} is at ${position}. Its message ${at} in ${output} is "${actual}", and its input ${at} is ${inputValue}`,
     ];
   });
   const isSame = written.every((values) => `${values}` === `${written[0]}`);

@@ -106,11 +106,10 @@ export class Load implements Disposable {
     if (this.topics.length === 0) return;
     const counts = this.topics.map(({ consumedCount }) => consumedCount);
     const slowest = this.topics.reduce((a, b) => a.delayMsMax > b.delayMsMax ? a : b);
+    const hostLoad = Deno.loadavg()[0]!.toFixed(1);
     this.#findings.progress(
       `  consumed ${Math.min(...counts)} to ${Math.max(...counts)} in each topic; ` +
-        `longest delay ${slowest.delayMsMax} ms (${slowest.name}); host load ${
-          Deno.loadavg()[0]!.toFixed(1)
-        }`,
+        `longest delay ${slowest.delayMsMax} ms (${slowest.name}); host load ${hostLoad}`,
     );
     for (const topic of this.topics) topic.delayMsMax = 0;
   }

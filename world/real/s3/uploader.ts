@@ -162,10 +162,9 @@ export class Uploader {
       throw error;
     });
     const crc = headers["x-amz-checksum-crc32c"];
+    const etag = response.headers.get("etag");
     parts.push(
-      `<Part><PartNumber>${query.partNumber}</PartNumber><ETag>${
-        response.headers.get("etag")
-      }</ETag>` +
+      `<Part><PartNumber>${query.partNumber}</PartNumber><ETag>${etag}</ETag>` +
         `${crc === undefined ? "" : `<ChecksumCRC32C>${crc}</ChecksumCRC32C>`}</Part>`,
     );
   }

@@ -174,10 +174,9 @@ export class Backup {
     const contents = prefixes.length === 0
       ? "It is empty"
       : `It contains ${prefixes.slice(0, 5).join(", ")}`;
+    const ofCluster = requestedId && ` of cluster ${requestedId}`;
     throw new RestoreError(
-      `${store.url} has no completed backup${
-        requestedId && ` of cluster ${requestedId}`
-      }. ${contents}. ` +
+      `${store.url} has no completed backup${ofCluster}. ${contents}. ` +
         "Use the same URL that the nodes had in --bucket",
     );
   }

@@ -155,14 +155,16 @@ export class StoredGroups {
     group.diskBytes += diskBytesOf(commit) - diskBytesOf(records.get(partition));
     const writtenMs = commitMetadata === null ? Math.max(0, Math.round(timestampMs)) : 0;
     if (offset === null) records.delete(partition);
-    else {records.set(partition, {
+    else {
+      records.set(partition, {
         partition,
         groupId,
         offset,
         commitMetadata,
         storedAt,
         writtenMs,
-      });}
+      });
+    }
     partition.groupCount += records.size - group.count;
     group.count = records.size;
     this.#cachedBytes += cachedBytesOf(group);

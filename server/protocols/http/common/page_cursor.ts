@@ -66,9 +66,9 @@ function partitionsOf(topic: TopicDescription, partition: number | undefined): n
   const all = topic.partitions.map(({ index }) => index);
   if (partition !== undefined) {
     if (all.includes(partition)) return [partition];
-    const detail = `topic ${topic.name} has no partition ${partition}: expected 0 to ${
-      all.length - 1
-    }`;
+    const lastPartition = all.length - 1;
+    const detail =
+      `topic ${topic.name} has no partition ${partition}: expected 0 to ${lastPartition}`;
     throw new HttpError(404, "unknownTopic", detail);
   }
   if (all.length <= MERGED_PARTITIONS_MAX) return all;

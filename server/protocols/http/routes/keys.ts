@@ -164,10 +164,9 @@ function lossesField({ losses }: Pick<KeyLookupResult, "losses">): Pick<KeyPage,
 function unknownKey(text: string, { shadowedIn, losses }: KeyLookupResult): HttpError {
   const sentences = [text];
   if (shadowedIn.length > 0) {
+    const partition = shadowedIn[0];
     sentences.push(
-      `Partition ${
-        shadowedIn[0]
-      } still has an older value, which returns when compaction removes ` +
+      `Partition ${partition} still has an older value, which returns when compaction removes ` +
         "the tombstone: delete the key over HTTP, without a partition",
     );
   }

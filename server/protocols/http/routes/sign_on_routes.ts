@@ -38,10 +38,11 @@ export function signOnRoutes(consoleUrl: string): App {
   const { origin, protocol } = new URL(consoleUrl);
   const isSecure = protocol === "https:";
   // `Lax`, because the callback comes from the provider's site.
-  const flowCookie = (name: string, value: string) =>
-    `${name}=${value}; Max-Age=${value === "" ? 0 : FLOW_COOKIE_SECONDS}; HttpOnly; SameSite=Lax${
-      isSecure ? "; Secure" : ""
-    }`;
+  const flowCookie = (name: string, value: string) => {
+    const secure = isSecure ? "; Secure" : "";
+    const maxAge = value === "" ? 0 : FLOW_COOKIE_SECONDS;
+    return `${name}=${value}; Max-Age=${maxAge}; HttpOnly; SameSite=Lax${secure}`;
+  };
   app.get("/v1/sign-on", async (context) => {
     const page = context.req.query("page") ?? "";
     const { flowToken, location, state } = await context.get("access").beginSignOn(

@@ -135,10 +135,9 @@ function normalDefault(value: unknown): string {
 
 const missing = await fetchDefinitions();
 
+const SKIP_NOTE = missing === null ? "" : ` (skipped: ${missing})`;
 Deno.test({
-  name: `APIS has the same fields as Kafka's definitions, in every version${
-    missing === null ? "" : ` (skipped: ${missing})`
-  }`,
+  name: `APIS has the same fields as Kafka's definitions, in every version${SKIP_NOTE}`,
   ignore: missing !== null,
   fn: async () => {
     for (const [name, schema] of Object.entries(APIS) as [ApiName, ApiSchema][]) {

@@ -196,9 +196,9 @@ export class ShareSessions {
     const shares = new Shares(SHARE_SESSIONS_MAX);
     for (const entry of this.#all.values()) shares.add(entry.user, 1);
     if (user !== "" && shares.capacityFor(user) <= 0) {
-      const text = `user ${user} has reached its limit of ${
-        shares.usedBy(user)
-      } share sessions on this node`;
+      const sessionCount = shares.usedBy(user);
+      const text =
+        `user ${user} has reached its limit of ${sessionCount} share sessions on this node`;
       throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
     }
     session.epoch = 1;

@@ -92,10 +92,9 @@ export async function readSecurity(path: string, read: ReadFile | undefined): Pr
 
 function unreadable(file: string): (error: unknown) => never {
   return (error) => {
+    const reason = errorMessage(error);
     throw new RejectedError(
-      `can't read ${file}: ${
-        errorMessage(error)
-      }; each node needs the file at the same absolute path`,
+      `can't read ${file}: ${reason}; each node needs the file at the same absolute path`,
     );
   };
 }
