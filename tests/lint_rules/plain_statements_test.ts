@@ -8,7 +8,7 @@ const CASES = {
   "if ((a += 1) > 2) run();": "no-nested-assignment",
   "for (; a = next();) run();": "no-nested-assignment",
   "run(a = 1);": "no-nested-assignment",
-  "function f() { return a = 1; }": "no-nested-assignment",
+  "function f() {\nreturn a = 1;\n}": "no-nested-assignment",
   "a = b = 1;": "no-nested-assignment",
   "if (a) { for (const b of a) run(b); }": "no-squeezed-block",
   "if (a) run();\nelse {reject(\n  a,\n);}": "no-squeezed-block",

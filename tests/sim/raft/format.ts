@@ -24,10 +24,11 @@ export function formatMessage(message: Message): string {
 
 function formatBody(message: Message): string {
   switch (message.type) {
-    case "VoteRequest":
+    case "VoteRequest": {
       const voteKind = message.preVote ? "PreVote" : "Vote";
       return `${voteKind} last ${message.lastIndex}/${message.lastTerm}` +
         (message.transfer ? " transfer" : "");
+    }
     case "VoteReply":
       return `${message.preVote ? "PreVoteReply" : "VoteReply"} ${message.granted ? "yes" : "no"}`;
     case "AppendRequest": {
