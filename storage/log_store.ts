@@ -357,6 +357,12 @@ export class WalStore implements LogStore {
     return this.#eraser.freeJournal();
   }
 
+  async restoreReserve(): Promise<void> {
+    // Empty data files may still occupy the space.
+    await this.#checkpoints.idle();
+    if (this.failure === null && !this.#isClosed) await this.#reserve.restore();
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -383,7 +389,10 @@ export class WalStore implements LogStore {
 
   append(log: WalLog, batch: RecordBatch, waiter: AppendWaiter): void {
     const rejection = this.#rejection(log, batch);
-    if (rejection !== null) return rejectLater(waiter, rejection);
+    if (rejection !== null) {
+      const mayRetry = rejection instanceof DiskFullError && waiter.takeBack !== undefined;
+      return mayRetry ? waiter.takeBack!(batch.bytes.slice()) : rejectLater(waiter, rejection);
+    }
     const position = log.endPosition;
     if (batch.count === 0) return resolveLater(waiter, position);
     const payloadBytes = payloadBytesOf(batch);
@@ -453,6 +462,15 @@ export class WalStore implements LogStore {
     return this.#deps.failStop.watch(this.#reserve.watchTrim(trim));
   }
 
+  trimHeadLazily(log: LogState, position: number): Promise<void> {
+    const trim = this.#withExtents(log, () => {
+      // ⛔ A power loss may keep the trim's record, and lose unsynced records before the new start.
+      const syncedPosition = Math.min(position, log.extentsSyncedPosition);
+      return this.#findAndTrimHead(log, syncedPosition, { isLazy: true });
+    });
+    return this.#deps.failStop.watch(trim);
+  }
+
   // Internals.
 
   async #withExtents(log: LogState, change: () => Promise<void>): Promise<void> {
@@ -496,7 +514,7 @@ export class WalStore implements LogStore {
     }
   }
 
-  async #findAndTrimHead(log: LogState, position: number): Promise<void> {
+  async #findAndTrimHead(log: LogState, position: number, { isLazy = false } = {}): Promise<void> {
     for (;;) {
       const { changes } = log;
       this.#assertWritable(log);
@@ -517,7 +535,7 @@ export class WalStore implements LogStore {
       // `extentAt` may rightly return a later extent, which is allocated but not written yet.
       const isUnchanged = log.extentAt(position) === extentIndex ||
         position === log.extentsWritten.position || position === log.writtenPosition;
-      if (isUnchanged) return await this.#trimHead(log, point);
+      if (isUnchanged) return await this.#trimHead(log, point, { isLazy });
       // A cycle is modifying the extents. Wait for it, or this loop would block the event loop.
       await this.#commit.inFlightDone();
     }
@@ -639,7 +657,7 @@ export class WalStore implements LogStore {
     await this.#commit.sync();
   }
 
-  async #trimHead(log: LogState, point: LogPoint): Promise<void> {
+  async #trimHead(log: LogState, point: LogPoint, { isLazy }: { isLazy: boolean }): Promise<void> {
     const { filling } = this.#commit;
     log.changes++;
     this.#cold.makeWarm(log);
@@ -647,7 +665,8 @@ export class WalStore implements LogStore {
     const trimsAll = point.position === log.extentsWritten.position &&
       log.laidOut.position === point.position;
     const trimCount = trimsAll && !log.isDirty ? log.extents.length : log.extentAt(point.position);
-    this.#release(log, log.extents.splice(0, trimCount));
+    const ranges = isLazy ? [] : filling.releases;
+    this.#release(log, log.extents.splice(0, trimCount), ranges);
     log.start = { ...point };
     log.damaged = log.damaged.filter(({ next }) => next.position > point.position);
     filling.records.push({
@@ -656,10 +675,11 @@ export class WalStore implements LogStore {
       start: { ...point },
       extents: trimCount,
     });
-    await this.#commit.sync();
+    await (isLazy ? this.#commit.releaseLazily(ranges) : this.#commit.sync());
   }
 
-  #release(log: LogState, extents: Extent[]): void {
+  /** Adds the ranges of extents that the log has lost to `releases`. */
+  #release(log: LogState, extents: Extent[], releases = this.#commit.filling.releases): void {
     assert(log.cold === null, "CL4: a log is warm before it loses extents");
     assert(
       this.#deps.mark.mayLoseExtents(log),
@@ -669,7 +689,7 @@ export class WalStore implements LogStore {
     for (const extent of extents) {
       assert(!extent.isFreed, "a freed extent never returns to its log");
       extent.isFreed = true;
-      this.#commit.filling.releases.push(extent.range);
+      releases.push(extent.range);
     }
   }
 
@@ -694,6 +714,7 @@ export class WalStore implements LogStore {
   async #close(): Promise<void> {
     this.#isClosed = true;
     const { failure } = this.#commit;
+    this.#reserve.stop();
     try {
       await this.#eraser.stop();
       // The deletion of a cold log reads its extents before it starts a cycle.
@@ -872,6 +893,9 @@ class WalLog extends LogState implements Log {
   }
   trimHead(position: number): Promise<void> {
     return this.#store.trimHead(this, position);
+  }
+  trimHeadLazily(position: number): Promise<void> {
+    return this.#store.trimHeadLazily(this, position);
   }
   seal(): void {
     this.#store.seal(this);

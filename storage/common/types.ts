@@ -106,6 +106,13 @@ export interface AppendWaiter {
    */
   resolve(first: number): void;
   reject(error: unknown): void;
+  /**
+   * If present, a full disk causes this call instead of `reject`, so that the waiter can append its
+   * batch again later. It may come before the append call has returned, and must not append.
+   *
+   * @param records A copy of the log's rejected records, starting with those of this batch.
+   */
+  takeBack?(records: Uint8Array): void;
 }
 
 /**
@@ -216,6 +223,12 @@ export interface Log {
   truncateTail(position: number): Promise<void>;
   /** Durably frees the extents that lie entirely before `position`. */
   trimHead(position: number): Promise<void>;
+  /**
+   * Like {@link trimHead}, but causes no sync. It trims only records that are synced in the log's
+   * extents. The next sync of the store or the next checkpoint makes the trim durable, and frees
+   * the space.
+   */
+  trimHeadLazily(position: number): Promise<void>;
   /** Resolves when all records accepted so far are synced, regardless of the durability mode. */
   sync(): Promise<void>;
   /**
@@ -417,6 +430,11 @@ export interface LogStore {
    * nothing unless there was a deletion, and never rejects.
    */
   freeJournal(): Promise<void>;
+  /**
+   * Tries to restore the reserved space, without which a full disk rejects appends. It does nothing
+   * if that space is complete, and never rejects.
+   */
+  restoreReserve(): Promise<void>;
   /** Syncs, writes a checkpoint, marks the shutdown as clean, and unlocks the directory. */
   close(): Promise<void>;
 }

@@ -44,8 +44,7 @@ Deno.test("Walrus frees consumed entries of many topics on a full disk, however 
   };
   const count = await appendAll();
   for (const topic of walrus.topicEntryCounts().keys()) await walrus.batchReadForTopic(topic);
-  // The first rejected append frees the space.
-  for (let attempt = 0; attempt < 3 && await appendAll() < count / 2; attempt++);
+  await appendAll();
   assert(walrus.topicEntryCount(`topic ${count >> 1}`) > 1);
   await walrus.close();
 });
@@ -56,8 +55,22 @@ Deno.test("Walrus frees space on a full disk if a topic was read immediately and
   for (let read = 0; read < appended;) {
     read += (await walrus.batchReadForTopic("topic", { maxBytes: Infinity })).length;
   }
-  // The first rejected append frees the space.
-  await fill(walrus, 500_000);
-  assert(walrus.topicEntryCount("topic") + await fill(walrus, 500_000) > appended);
+  assert(await fill(walrus, 500_000) > 0);
   await walrus.close();
+});
+
+Deno.test("Walrus accepts the first appends after space has returned, in order and unchanged", async () => {
+  for (const sizeMib of [5, 12, 30]) {
+    const drive = newDrive({ capacityBytes: sizeMib * MIB });
+    const walrus = await openWalrusOn(drive);
+    const count = await fill(walrus);
+    drive.capacityBytes = Infinity;
+    const payload = new Uint8Array(30_000);
+    const appends = [1, 2, 3].map((byte) => walrus.appendForTopic("topic", payload.fill(byte)));
+    await walrus.close();
+    assert.deepEqual(await Promise.all(appends), [count, count + 1, count + 2]);
+    await using reopened = await openWalrusOn(drive);
+    const entries = await reopened.readFrom("topic", count);
+    assert.deepEqual(entries.map(({ payload }) => payload[0]), [1, 2, 3]);
+  }
 });

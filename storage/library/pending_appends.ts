@@ -6,6 +6,10 @@
  * under a large load, half of the promises resolve one event loop turn after the others. One half
  * then fills the next commit while the disk writes the other.
  *
+ * A disk may be full of consumed entries, or may have space again without the store knowing. So an
+ * append that finds it full is *held* while the library frees space, and is then tried once more.
+ * New appends are held too during that time, so that all keep their order.
+ *
  * @module
  */
 
@@ -18,8 +22,15 @@ interface PendingAppendsOptions {
   readonly clock: Pick<Clock, "soon">;
   /** Minimum size of the pending appends at which they are pipelined. */
   readonly pipelinedBytesMin: number;
-  /** Returns the rejection that the caller of a failed append receives. */
-  readonly onFailed: (error: unknown) => Promise<never>;
+  /** Waits for the appends in the store, and frees space. Never rejects. */
+  readonly freeSpace: () => Promise<void>;
+}
+
+/** One call of a caller. */
+interface Append {
+  readonly topic: Topic;
+  readonly batch: RecordBatch;
+  readonly result: PromiseWithResolvers<number>;
 }
 
 /**
@@ -32,6 +43,11 @@ export class PendingAppends {
   #pendingBytes = 0;
   /** Committed appends that resolve in a later turn, oldest first. */
   readonly #deferred: PendingAppend[] = [];
+  /** The held appends that the store has returned. */
+  readonly #returned: (Append & { firstOffset: number })[] = [];
+  /** The held appends that the store has not seen yet. */
+  readonly #queued: Append[] = [];
+  #retrying: Promise<void> | null = null;
 
   constructor(options: PendingAppendsOptions) {
     this.#options = options;
@@ -39,10 +55,19 @@ export class PendingAppends {
 
   /** Appends a batch, and resolves with the offset of its first entry. */
   append(topic: Topic, batch: RecordBatch): Promise<number> {
-    const append = new PendingAppend(this, topic, batch);
-    topic.appendFor(append, batch);
-    this.#pendingBytes += append.lengthBytes;
-    return append.result.promise;
+    const result = Promise.withResolvers<number>();
+    if (this.#retrying === null) {
+      this.#start(new FirstAttempt(this, { topic, batch, result }), batch);
+    } else {
+      const { bytes, count, entryCount } = batch;
+      this.#queued.push({ topic, batch: { bytes: bytes.slice(), count, entryCount }, result });
+    }
+    return result.promise;
+  }
+
+  /** Resolves when the held appends are back in the store. `null` if none is held. */
+  get retrying(): Promise<void> | null {
+    return this.#retrying;
   }
 
   /** Resolves all committed appends now. */
@@ -61,7 +86,33 @@ export class PendingAppends {
   onRejected(append: PendingAppend, error: unknown): void {
     this.flush();
     this.#pendingBytes -= append.lengthBytes;
-    append.result.resolve(this.#options.onFailed(error));
+    append.result.reject(error);
+  }
+
+  onReturned({ firstOffset, lengthBytes, result, topic }: PendingAppend, batch: RecordBatch): void {
+    this.#pendingBytes -= lengthBytes;
+    this.#returned.push({ topic, batch, result, firstOffset });
+    this.#retrying ??= this.#retry();
+  }
+
+  async #retry(): Promise<void> {
+    await undefined; // The store is still rolling back.
+    await this.#options.freeSpace();
+    this.#retrying = null;
+    // The store can reject a new append at once, and an earlier one only when its commit fails.
+    const returned = this.#returned.splice(0).sort((a, b) => a.firstOffset - b.firstOffset);
+    for (const held of [...returned, ...this.#queued.splice(0)]) {
+      try {
+        this.#start(new PendingAppend(this, held), held.batch);
+      } catch (error) {
+        held.result.reject(error);
+      }
+    }
+  }
+
+  #start(append: PendingAppend, batch: RecordBatch): void {
+    append.topic.appendFor(append, batch);
+    this.#pendingBytes += append.lengthBytes;
   }
 
   readonly #resolveHalf = (): void => {
@@ -86,28 +137,38 @@ export class PendingAppends {
 
 /** Receives the outcome of one append from the topic's log. */
 class PendingAppend implements AppendWaiter {
-  readonly result = Promise.withResolvers<number>();
+  readonly result: PromiseWithResolvers<number>;
   readonly firstOffset: number;
   readonly lengthBytes: number;
-  readonly #entryCount: number;
-  readonly #owner: PendingAppends;
-  readonly #topic: Topic;
+  readonly entryCount: number;
+  readonly owner: PendingAppends;
+  readonly topic: Topic;
 
-  constructor(owner: PendingAppends, topic: Topic, batch: RecordBatch) {
+  constructor(owner: PendingAppends, { batch, result, topic }: Append) {
+    this.result = result;
     this.firstOffset = topic.log.endOffset;
     this.lengthBytes = batch.bytes.length;
-    this.#entryCount = batch.entryCount;
-    this.#owner = owner;
-    this.#topic = topic;
+    this.entryCount = batch.entryCount;
+    this.owner = owner;
+    this.topic = topic;
   }
 
   resolve(): void {
     // An empty batch resolves without a commit, so the entries before it may still be in flight.
-    if (this.#entryCount > 0) this.#topic.onCommitted(this.firstOffset + this.#entryCount);
-    this.#owner.onCommitted(this);
+    if (this.entryCount > 0) this.topic.onCommitted(this.firstOffset + this.entryCount);
+    this.owner.onCommitted(this);
   }
 
   reject(error: unknown): void {
-    this.#owner.onRejected(this, error);
+    this.owner.onRejected(this, error);
+  }
+}
+
+/** An append that a full disk holds instead of rejecting it. */
+class FirstAttempt extends PendingAppend {
+  takeBack(records: Uint8Array): void {
+    const { entryCount, lengthBytes } = this;
+    const bytes = records.subarray(0, lengthBytes);
+    this.owner.onReturned(this, { bytes, count: entryCount, entryCount });
   }
 }

@@ -33,6 +33,8 @@ export interface TopicHost {
   readonly logger: Logger;
   /** Whether the store reserves space for read position updates. */
   readonly hasReserve: boolean;
+  /** Whether routine trims must cause no sync, because appends would wait for it. */
+  readonly trimsLazily: boolean;
   /** See `WalrusOptions`. */
   readonly persistEvery: number;
   /** Number of bytes consumed from a topic between trims. */
@@ -115,6 +117,11 @@ export class Topic {
     return this.#readableEndOffset;
   }
 
+  /** Whether this process has used the read position. Loading it costs a read. */
+  get hasReadPosition(): boolean {
+    return this.#loadingPosition !== null;
+  }
+
   /** Resolves with the offset of the next entry to read. */
   async next(): Promise<number> {
     await this.#loadReadPosition();
@@ -162,7 +169,7 @@ export class Topic {
    */
   async read(options: { maxBytes: number | null; checkpoint: boolean }): Promise<Uint8Array[]> {
     const { entries } = await this.#enqueue(() => this.#consume(options));
-    if (this.#readBytes >= this.#host.trimEveryBytes) void this.trim();
+    if (this.#readBytes >= this.#host.trimEveryBytes) this.#maybeTrim();
     return entries;
   }
 
@@ -173,16 +180,15 @@ export class Topic {
       await this.#loadReadPosition();
       return { moved: this.#advanceTo(offset) };
     });
-    if (this.#estimateConsumedBytes() >= this.#host.trimEveryBytes) void this.trim();
+    if (this.#estimateConsumedBytes() >= this.#host.trimEveryBytes) this.#maybeTrim();
   }
 
-  /** Persists the read position, and frees the space before it. */
+  /** Persists the read position. */
   async settle(): Promise<void> {
     await this.#enqueue(() => {
       this.#undoRejected();
       return { moved: this.#advanceTo(this.#readOffset) };
     });
-    await this.trim();
   }
 
   /** Wakes all callers that are waiting for {@link grown}. */
@@ -192,14 +198,24 @@ export class Topic {
   }
 
   /**
-   * Frees the space of the entries that have been consumed, up to the read position that is stored
-   * on disk. Never rejects. After corruption or on a full disk, the next call tries again. If the
-   * store has failed, the next append reports it.
+   * Frees the space of the entries that have been consumed and synced, up to the read position that
+   * is stored on disk. Never rejects. After corruption or on a full disk, the next call tries
+   * again. If the store has failed, the next append reports it.
    */
-  trim(): Promise<void> {
-    return this.#trimming ??= this.#trim().catch(this.#host.failIfBroken).finally(() =>
-      this.#trimming = null
-    );
+  async trim(): Promise<void> {
+    // A trim in progress may have started with an older position.
+    await this.#trimming;
+    await (this.#trimming ?? this.#startTrim({ isLazy: false }));
+  }
+
+  #maybeTrim(): void {
+    if (this.#trimming === null) void this.#startTrim({ isLazy: this.#host.trimsLazily });
+  }
+
+  #startTrim(options: { isLazy: boolean }): Promise<void> {
+    const trim = this.#trim(options).catch(this.#host.failIfBroken);
+    this.#trimming = trim.finally(() => this.#trimming = null);
+    return this.#trimming;
   }
 
   /** Runs a step that may move the read position, and waits until the position is persisted. */
@@ -336,16 +352,20 @@ export class Topic {
     }
   }
 
-  async #trim(): Promise<void> {
+  async #trim({ isLazy }: { isLazy: boolean }): Promise<void> {
     const { log } = this;
     this.#readBytes = 0;
-    const offset = Math.min(this.#durableOffset, log.durableOffset);
-    if (offset <= log.startOffset) return;
+    if (log.durablePosition <= log.startPosition) return;
+    await this.#loadReadPosition();
+    // ⛔ Trim only synced records. Otherwise a power loss could leave the start after the end.
+    const offset = this.#durableOffset;
     let position = log.durablePosition;
-    if (offset < log.endOffset) {
+    if (offset < log.durableOffset) {
+      if (offset <= log.startOffset) return;
       const { firstOffset, firstPosition } = await log.readFromOffset(offset, { maxBytes: 0 });
       position = firstPosition + offset - firstOffset;
     }
+    if (isLazy) return await log.trimHeadLazily(position);
     // On a full disk, trimming the newest records can fail, because they must first be copied from
     // the journal to the log's extents. Then trim fewer records first, which frees space, and try
     // again.

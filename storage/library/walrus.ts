@@ -7,7 +7,6 @@
 import { type Clock, type Disk, untilReturned } from "../../world/mod.ts";
 import { bootId, LineLogger, RealClock, RealRandom, stderrSink } from "../../world/real/mod.ts";
 import {
-  DiskFullError,
   type FsyncPolicy,
   LogClosedError,
   type LogStore,
@@ -34,6 +33,8 @@ const REUSED_BATCH_BYTES_MAX = 4 * 1024 * 1024;
 const PIPELINED_BYTES_MIN = 2 << 20;
 /** Number of bytes consumed from a topic between trims. */
 const TRIM_EVERY_BYTES = 4 << 20;
+/** A topic of this size is worth a read of its position, to look for consumed entries. */
+const LARGE_TOPIC_BYTES_MIN = 1 << 20;
 /** Space reserved for read position updates, so that reads can still free space on a full disk. */
 const RESERVE_BYTES = 4 << 20;
 /** Size of the first data file. */
@@ -102,8 +103,6 @@ export class Walrus implements AsyncDisposable {
   readonly #topics = new Map<string, Topic>();
   /** Encodes all appends, because the log copies a batch at once. */
   #batch = new RecordBatchBuilder();
-  /** The attempt to free space that all rejected appends share. */
-  #freeing: Promise<void> | null = null;
   #closing: Promise<void> | null = null;
 
   private constructor(
@@ -122,7 +121,7 @@ export class Walrus implements AsyncDisposable {
     this.#appends = new PendingAppends({
       clock,
       pipelinedBytesMin,
-      onFailed: this.#onAppendFailed,
+      freeSpace: () => this.#freeSpace(),
     });
     this.#clock = clock;
     this.#disk = disk;
@@ -214,9 +213,13 @@ export class Walrus implements AsyncDisposable {
         logger,
         persistEvery,
         trimEveryBytes,
+        trimsLazily: durability === "none",
         ahead: new Map(),
       };
-      return new Walrus(store, { clock, disk, host, durability });
+      const walrus = new Walrus(store, { clock, disk, host, durability });
+      // The last process has not trimmed its topics at its end.
+      if (!store.recovery.clean) await walrus.#trim(isLarge);
+      return walrus;
     } catch (error) {
       await disk.close();
       throw error;
@@ -299,23 +302,35 @@ export class Walrus implements AsyncDisposable {
       // Look up the topic only after validation, so that an invalid append does not create it.
       return this.#appends.append(this.#topic(topic), batch);
     } catch (error) {
-      return this.#onAppendFailed(error);
+      return Promise.reject(error);
     } finally {
       if (batch.capacityBytes > REUSED_BATCH_BYTES_MAX) this.#batch = new RecordBatchBuilder();
       else batch.clear();
     }
   }
 
-  readonly #onAppendFailed = async (error: unknown): Promise<never> => {
-    if (!(error instanceof DiskFullError)) throw error;
-    await (this.#freeing ??= this.#trimAll().then(() => this.#store.freeJournal())
-      .finally(() => this.#freeing = null));
-    throw error;
-  };
+  async #freeSpace(): Promise<void> {
+    await this.#trimAll();
+    await this.#store.freeJournal();
+    await this.#store.restoreReserve();
+  }
 
-  /** Without this, consumed data below each topic's trim threshold could keep the disk full. */
-  #trimAll(): Promise<unknown> {
-    return Promise.all([...this.#topics.values()].map((topic) => topic.trim()));
+  /**
+   * Frees all consumed space. Routine trims skip unsynced entries, idle topics and amounts below
+   * their threshold, and any of those could keep the disk full. Never rejects.
+   */
+  async #trimAll(): Promise<void> {
+    await this.#trySync();
+    await this.#trim(() => true);
+  }
+
+  /** Waits for each log, because a rejected commit leaves the appends of other logs in flight. */
+  async #trySync(): Promise<void> {
+    await Promise.all(this.#store.list().map((log) => log.sync().catch(this.#host.failIfBroken)));
+  }
+
+  async #trim(isWanted: (topic: Topic) => boolean): Promise<void> {
+    await Promise.all([...this.#topics.values()].filter(isWanted).map((topic) => topic.trim()));
   }
 
   /**
@@ -641,7 +656,12 @@ export class Walrus implements AsyncDisposable {
   /** Makes all previous appends durable, regardless of the `fsync` setting. */
   async sync(): Promise<void> {
     this.#assertOpen();
-    await Promise.all(this.#store.list().map((log) => log.sync()));
+    const sync = () => Promise.all(this.#store.list().map((log) => log.sync()));
+    // An earlier append may be held already, or only when its commit fails.
+    await sync().catch((error) => {
+      if (this.#appends.retrying === null) throw error;
+    });
+    if (this.#appends.retrying !== null) await this.#appends.retrying.then(sync);
     this.#appends.flush();
   }
 
@@ -665,6 +685,12 @@ export class Walrus implements AsyncDisposable {
         await Promise.all([...this.#topics.values()].map((topic) => topic.settle()));
       }
     } finally {
+      // The sync ends the first attempt of each append. The store must stay open for the second.
+      await this.#trySync();
+      await this.#appends.retrying;
+      // After a clean shutdown, an unused topic has consumed entries only if that trim has failed.
+      const { clean } = this.#store.recovery;
+      await this.#trim((topic) => !clean || topic.hasReadPosition || isLarge(topic));
       await this.#store.close().finally(() => this.#disk.close());
       this.#appends.flush();
     }
@@ -712,6 +738,10 @@ function checkOptions({ dataDir, fsync = "each", persistEvery = 1 }: WalrusOptio
         `expected "each", "none" or { ms } with an integer from 1 to ${FSYNC_MS_MAX}.`,
     );
   }
+}
+
+function isLarge({ log }: Topic): boolean {
+  return log.payloadBytes >= LARGE_TOPIC_BYTES_MIN;
 }
 
 function validateOffset(offset: number): void {

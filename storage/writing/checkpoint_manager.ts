@@ -752,6 +752,9 @@ export class CheckpointManager {
       this.#dropBefore(olderTail);
       [this.#olderStart, this.#newerStart] = [this.#newerStart, active.start];
       this.#options.recorder.dropBefore(this.olderSerial);
+      // Keep the files that become empty. An append might have to wait for the sync of a new one.
+      const released = this.commit.takeReleasesBefore(active.start.serial);
+      for (const range of released) this.#store.files.release(range);
     } catch (error) {
       failStop.check(error);
       if (this.#active !== active) return;

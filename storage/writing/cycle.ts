@@ -31,6 +31,7 @@ import {
   emptyList,
   FRAME_POSITIONS_MAX,
   type RecordBatch,
+  RecordReader,
   ReusedList,
 } from "../common/mod.ts";
 import type { ExtentPlacement, ExtentPlacer } from "./extent_placer.ts";
@@ -44,6 +45,7 @@ import {
   bodyBytesOf,
   type BufferedRecords,
   type ChunkPool,
+  copyBodies,
   NO_STAGED_FRAMES,
   positionsOf,
   type StagedFrame,
@@ -200,6 +202,28 @@ export class Cycle {
   rejectLog(log: LogState, error: Error): void {
     for (let index = 0; index < this.#logs.length; index++) {
       if (this.#logs.items[index] === log) this.#reject(index, error);
+    }
+  }
+
+  /**
+   * Calls `AppendWaiter.takeBack` for the appends of the given logs, before a full disk rejects
+   * them. Waiters without that method stay in the cycle.
+   */
+  returnBatches(framesByLog: ReadonlyMap<LogState, readonly StagedFrame[]>): void {
+    const cursors = new Map<LogState, { reader: RecordReader | null; position: number }>();
+    for (let index = 0; index < this.#waiters.length; index++) {
+      const log = this.#logs.items[index];
+      if (!log || !framesByLog.has(log)) continue;
+      const position = this.#positions.items[index]!;
+      // The log's frames start with the records of its first waiter.
+      const cursor = cursors.get(log) ?? { reader: null, position };
+      cursors.set(log, cursor);
+      const waiter = this.#waiters.items[index]!;
+      if (waiter.takeBack === undefined) continue;
+      const reader = cursor.reader ??= new RecordReader(copyBodies(framesByLog.get(log)!));
+      while (cursor.position < position && reader.next()) cursor.position += reader.positions;
+      this.#logs.items[index] = null;
+      waiter.takeBack(reader.bytes.subarray(reader.end));
     }
   }
 

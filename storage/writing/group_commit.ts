@@ -131,6 +131,11 @@ export class GroupCommit {
   #betweenCyclesTask: { run: () => Promise<void>; reject: (error: Error) => void } | null = null;
   /** The {@link syncWritten} call in progress. Never rejects. */
   #syncingWritten: Promise<void> | null = null;
+  /**
+   * See {@link releaseLazily}. `serial` is that of the last checkpoint that started before the
+   * catalog record was written, or `Infinity` until then.
+   */
+  #lazyReleases: { ranges: readonly ByteRange[]; serial: number }[] = [];
 
   constructor(
     store: StoreDeps,
@@ -223,6 +228,28 @@ export class GroupCommit {
     return done;
   }
 
+  /**
+   * Writes the filling cycle, whose catalog records release `ranges`, without a sync. ⛔ E3: until
+   * those records are synced, a power loss returns the ranges to their log. So they stay allocated
+   * until a cycle syncs all files, or until a checkpoint that started later is written.
+   */
+  async releaseLazily(ranges: readonly ByteRange[]): Promise<void> {
+    if (this.failure !== null) throw this.failure;
+    const release = { ranges, serial: Infinity };
+    if (ranges.length > 0) this.#lazyReleases.push(release);
+    const done = this.#filling.done();
+    this.schedule();
+    await done;
+    release.serial = this.#checkpoints.serial;
+  }
+
+  /** Removes and returns the lazy releases that the checkpoint with this serial makes durable. */
+  takeReleasesBefore(serial: number): ByteRange[] {
+    const durable = this.#lazyReleases.filter((release) => release.serial < serial);
+    this.#lazyReleases = this.#lazyReleases.filter((release) => release.serial >= serial);
+    return durable.flatMap(({ ranges }) => ranges);
+  }
+
   /** Resolves when all records of the log that were written so far are in its own extents. */
   moveToExtents(log: LogState): Promise<void> {
     if (this.failure !== null) return Promise.reject(this.failure);
@@ -291,7 +318,8 @@ export class GroupCommit {
 
   /** The space that deletions have released, and that is not free yet. */
   get pendingReleases(): ByteRange[] {
-    return this.#filling.releases.concat(this.#inFlight?.releases ?? []);
+    const lazy = this.#lazyReleases.flatMap(({ ranges }) => ranges);
+    return this.#filling.releases.concat(this.#inFlight?.releases ?? [], lazy);
   }
 
   /** Resolves when the in-flight cycle completes, or immediately if there is none. */
@@ -344,6 +372,7 @@ export class GroupCommit {
     const logs = [this.#journal].concat(this.#unsyncedLogs);
     const changes = logs.map((log) => log.changes);
     const positions = logs.map((log) => log.extentsWritten.position);
+    const offsets = logs.map((log) => log.extentsWritten.offset);
     try {
       await this.#store.disk.sync(dirty.map((file) => file.disk!));
     } catch (error) {
@@ -359,7 +388,13 @@ export class GroupCommit {
       const position = positions[index]!;
       if (log.changes !== changes[index] || log.extentsSyncedPosition >= position) continue;
       log.extentsSyncedPosition = position;
-      if (log === this.#journal || log.writtenPosition > position) continue;
+      if (log === this.#journal) continue;
+      if (log.writtenPosition > position) {
+        // A busy log always has newer records. Without this, none of it would ever become durable.
+        log.durablePosition = Math.max(log.durablePosition, position);
+        log.durableOffset = Math.max(log.durableOffset, offsets[index]!);
+        continue;
+      }
       this.hasUnrecordedSync ||= log.durablePosition < log.writtenPosition;
       log.markSynced();
       log.isUnsynced = false;
@@ -418,6 +453,11 @@ export class GroupCommit {
 
   #takeFilling(): Cycle {
     const cycle = this.#filling;
+    if (cycle.mustSync && this.#lazyReleases.length > 0) {
+      for (const { ranges } of this.#lazyReleases.splice(0)) {
+        for (const range of ranges) cycle.releases.push(range);
+      }
+    }
     this.#filling = this.#spareCycles.pop() ?? new Cycle(this.#store.pool);
     return cycle;
   }
@@ -715,6 +755,8 @@ export class GroupCommit {
       `${(error as Error).message} Acknowledged data is safe; free disk space and retry.`,
       { cause: error },
     );
+    cycle.returnBatches(new Map(cycle.dirty.map((log, at) => [log, cycle.stagedFramesAt(at)])));
+    this.#filling.returnBatches(new Map(cycle.dirty.map((log) => [log, log.stagedFrames])));
     cycle.rejectAll(diskFullError);
     for (const log of [...cycle.dirty]) this.#rejectFilling(log, diskFullError);
   }

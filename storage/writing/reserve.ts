@@ -21,8 +21,8 @@
  *
  * While the file is missing or too small, the messages of other logs are rejected, because they
  * would use up the released space. They are accepted only if the data files have enough free space
- * to stand in for the file. A rejected append triggers another attempt to restore the file, at most
- * every 500 ms.
+ * to stand in for the file. After a rejected append, a node tries to restore the file every 500 ms.
+ * The library has no such timer, which would keep its process alive: see {@link Reserve.restore}.
  *
  * The file can't grow once the disk is full, so it grows in advance. Its size is the sum of:
  *
@@ -42,7 +42,7 @@
  * @module
  */
 
-import { DiskError } from "../../world/mod.ts";
+import { DiskError, sleep, type Timer } from "../../world/mod.ts";
 import type { JournalData } from "./journal.ts";
 import type { StoreDeps } from "./store_parts.ts";
 import { type ExtentPlacer, isNoSpace } from "./extent_placer.ts";
@@ -119,6 +119,10 @@ export class Reserve {
   #isFullLogged = false;
   #work: Promise<void> | null = null;
   #nextTryMs = -Infinity;
+  /** When the file was last deleted for a critical write. */
+  #releasedAtMs = -Infinity;
+  #retryTimer: Timer | null = null;
+  #isStopped = false;
 
   /** With `null` options, no space is reserved and no append is rejected. */
   constructor(world: ReserveDeps, options: ReserveOptions | null) {
@@ -163,6 +167,22 @@ export class Reserve {
     await this.#work;
     if (this.#isReserved) return;
     throw new DiskFullError("The disk is full except for reserved space. Free disk space.");
+  }
+
+  /**
+   * Tries to restore the file, even if the last attempt has just failed. After a release, it first
+   * leaves the space to the critical write for {@link RETRY_MS}. Never rejects.
+   */
+  async restore(): Promise<void> {
+    const { clock } = this.#world;
+    await this.#work;
+    if (this.#isReserved) return;
+    const releasedAtMs = this.#releasedAtMs;
+    const waitMs = releasedAtMs + RETRY_MS - clock.nowMs();
+    if (waitMs > 0) await sleep(clock, waitMs);
+    if (this.#releasedAtMs === releasedAtMs) this.#nextTryMs = -Infinity;
+    if (!this.#isReserved) this.#maybeReserve();
+    await this.#work;
   }
 
   get #isReserved(): boolean {
@@ -293,6 +313,7 @@ export class Reserve {
       );
     }
     this.#logFull();
+    if (!this.#options.growsWithStore) this.#retryLater();
     return new DiskFullError(
       "The disk is full. Nothing was appended; free disk space and retry.",
     );
@@ -382,6 +403,23 @@ export class Reserve {
     return this.#options?.urgent?.logs.has(logName) ? "urgent" : null;
   }
 
+  /** Ends the periodic attempts to restore the file. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#retryTimer?.cancel();
+  }
+
+  /** Without this, the first append after space has returned would still be rejected. */
+  #retryLater(): void {
+    if (this.#retryTimer !== null || this.#isStopped) return;
+    this.#retryTimer = this.#world.clock.after(RETRY_MS, async () => {
+      if (!this.#isReserved) this.#maybeReserve();
+      await this.#work;
+      this.#retryTimer = null;
+      if (!this.#isReserved && this.#lastError === null) this.#retryLater();
+    });
+  }
+
   /** Resolves when all background work has finished. */
   async idle(): Promise<void> {
     await this.#work;
@@ -464,7 +502,8 @@ export class Reserve {
     const bytes = this.#reservedBytes;
     this.#reservedBytes = 0;
     this.#lastError = null;
-    this.#nextTryMs = this.#world.clock.nowMs() + RETRY_MS;
+    this.#releasedAtMs = this.#world.clock.nowMs();
+    this.#nextTryMs = this.#releasedAtMs + RETRY_MS;
     try {
       await this.#world.disk.remove(RESERVE_FILE);
       this.#world.logger.log("warn", "disk is full; released reserved space for critical writes", {

@@ -3,6 +3,7 @@ import { fake } from "../../tests/helpers/fake.ts";
 import { silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import { type DataFiles, DEFAULT_LIMITS } from "../layout/mod.ts";
+import type { WalStore } from "../log_store.ts";
 import { openLogStore } from "../open_log_store.ts";
 import { batchOf, RecordBatchBuilder } from "../common/mod.ts";
 import { FailStop } from "./fail_stop.ts";
@@ -57,8 +58,6 @@ Deno.test("A full disk accepts appends to critical logs, even after a restart, a
   await assert.rejects(append("other"), /The disk is full\. Nothing was appended/);
 
   drive.capacityBytes = Infinity;
-  await clock.runFor(1000);
-  await append("other").catch(() => {});
   await clock.runFor(1000);
   await append("other");
   assert.ok(drive.names().includes("reserve"));
@@ -332,4 +331,26 @@ Deno.test("The cold list does not use a released reserve, so a restart on a full
   await clock.runFor(1000);
   await sealAndErase();
   assert.equal(store.stats.coldLogs, names.length - 1, "they become cold when there is room");
+});
+
+Deno.test("Reserve.rejection() withholds no space that an undo takes back", async () => {
+  const { clock, drive, store } = await simulatedStore(1, { limits: DEFAULT_LIMITS });
+  const { files } = (store as WalStore).describeSpace();
+  const revocable = files.allocateOutside(MIB, [])!;
+  files.release(revocable);
+  const disk = new SimDrive({ clock, random: new SeededRandom(1), capacityBytes: 0 }).mount();
+  const reserve = new Reserve({
+    clock,
+    disk,
+    failStop: new FailStop(disk),
+    files,
+    limits: DEFAULT_LIMITS,
+    logger: silentLogger,
+    placer: { revocableRanges: () => [revocable] },
+  }, { ...RESERVE, growsWithStore: true });
+  const { freeBytes } = files;
+  assert.equal(reserve.rejection("other", batchOf(record)), null);
+  assert(files.freeBytes < freeBytes, "a range stands in for the file");
+  files.claim(revocable);
+  drive.kill();
 });

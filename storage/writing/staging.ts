@@ -117,6 +117,17 @@ export function bodyBytesOf(parts: readonly BufferedRecords[]): number {
   return bytes;
 }
 
+/** Returns a contiguous copy of the records. */
+export function copyBodies(parts: readonly BufferedRecords[]): Uint8Array {
+  const bytes = new Uint8Array(bodyBytesOf(parts));
+  let at = 0;
+  for (const { chunk, bodyStart, end } of parts) {
+    bytes.set(chunk.bytes.subarray(bodyStart, end), at);
+    at += end - bodyStart;
+  }
+  return bytes;
+}
+
 /** Returns the total number of positions in the records. */
 export function positionsOf(parts: readonly BufferedRecords[]): number {
   let positions = 0;

@@ -32,9 +32,9 @@ export const PLANTED_DISK_BUGS: Readonly<Record<string, PlantedBug>> = {
   reserveSharesSpaceInLibrary: {
     ...SHARED_SPACE,
     scenario: null,
-    // The fuzzer makes only public calls, and the shared bytes are rarely overwritten.
+    // The library holds new appends while it frees space, so its fuzzer rarely finds this schedule.
     needsAssertion: true,
-    test: { file: "tests/sim/storage/full_disk_fuzzer_test.ts", filter: "keeps filling up" },
+    test: { file: "storage/writing/reserve_test.ts", filter: "an undo takes back" },
   },
   journalSpaceNotWithheld: {
     rule: "free space that stands in for the reserve is withheld, and not only counted",
