@@ -19,7 +19,7 @@ import type { Topic } from "./topic.ts";
 
 /** Dependencies and settings of {@link PendingAppends}. */
 interface PendingAppendsOptions {
-  readonly clock: Pick<Clock, "soon">;
+  readonly clock: Pick<Clock, "scheduler" | "soon">;
   /** Minimum size of the pending appends at which they are pipelined. */
   readonly pipelinedBytesMin: number;
   /** Waits for the appends in the store, and frees space. Never rejects. */
@@ -77,8 +77,11 @@ export class PendingAppends {
 
   onCommitted(append: PendingAppend): void {
     if (this.#deferred.length === 0) {
-      if (this.#pendingBytes < this.#options.pipelinedBytesMin) return this.#resolve(append);
-      this.#options.clock.soon(this.#resolveHalf);
+      const { clock, pipelinedBytesMin } = this.#options;
+      if (this.#pendingBytes >= pipelinedBytesMin) clock.soon(this.#resolveHalf);
+      // A commit without a sync ends in a microtask, so a loop of appends would block all timers.
+      else if (clock.scheduler.isTurnOver) clock.soon(() => this.flush());
+      else return this.#resolve(append);
     }
     this.#deferred.push(append);
   }

@@ -426,7 +426,7 @@ export class Walrus implements AsyncDisposable {
     const { maxBytes = READ_BYTES } = options;
     this.#assertOpen();
     validateOffset(offset);
-    return await this.#topics.get(topic)?.readFrom(offset, maxBytes) ?? [];
+    return this.#paced(await this.#topics.get(topic)?.readFrom(offset, maxBytes) ?? []);
   }
 
   /**
@@ -508,6 +508,7 @@ export class Walrus implements AsyncDisposable {
     split: (entries: StoredEntry[]) => Iterable<T>;
   }): AsyncGenerator<T, void, undefined> {
     const { ending, from, signal, split } = options;
+    const { scheduler } = this.#clock;
     const topic = this.#topic(name);
     const stop = AbortSignal.any([ending.signal, ...signal ? [signal] : []]);
     const isStopped = () => stop.aborted || this.#closing !== null;
@@ -521,6 +522,7 @@ export class Walrus implements AsyncDisposable {
         const entries = await this.readFrom(name, offset);
         offset += entries.length;
         for (const value of split(entries)) {
+          if (scheduler.isTurnOver) await scheduler.rest();
           if (isStopped()) return;
           yield value;
         }
@@ -576,7 +578,7 @@ export class Walrus implements AsyncDisposable {
           "Commit the nextOffset of the last processed entry.",
       );
     }
-    await found?.commit(offset);
+    return this.#paced(await found?.commit(offset));
   }
 
   /**
@@ -703,7 +705,17 @@ export class Walrus implements AsyncDisposable {
     options: { maxBytes: number | null; checkpoint: boolean },
   ): Promise<Uint8Array[]> {
     this.#assertOpen();
-    return await this.#topics.get(topic)?.read(options) ?? [];
+    return this.#paced(await this.#topics.get(topic)?.read(options) ?? []);
+  }
+
+  /**
+   * Delays a result until the event loop's next turn, if this turn has used up its time. Reads from
+   * the page cache and commits without a sync end in a microtask. A loop of them would otherwise
+   * block all timers and sockets, and the periodic fsync.
+   */
+  #paced<T>(result: T): T | Promise<T> {
+    const { scheduler } = this.#clock;
+    return scheduler.isTurnOver ? scheduler.rest().then(() => result) : result;
   }
 
   #topic(name: string): Topic {
