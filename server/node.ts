@@ -1,6 +1,6 @@
 /**
- * The life cycle of a node: it opens the log store, the network and Raft, starts the services, and
- * shuts them down.
+ * The life cycle of a node whose data directory is open: it opens the network and Raft, starts the
+ * services, and shuts them down.
  *
  * @module
  */
@@ -19,7 +19,7 @@ import type { ClientListener } from "./protocols/mod.ts";
 import { type Broker, localReadsOnlyBroker, unavailableBroker } from "./broker/mod.ts";
 import {
   type BackgroundJob,
-  BackgroundJobs,
+  type BackgroundJobs,
   ClientWork,
   DirectoryRejectedError,
   type FailureTimeouts,
@@ -33,14 +33,8 @@ import {
   wireMessage,
   withLimit,
 } from "./common/mod.ts";
-import { NodeEpochHistory } from "./cluster/membership/node_epoch_history.ts";
-import {
-  type Identity,
-  IdentityFile,
-  newIdentity,
-  openIdentity,
-} from "./cluster/membership/identity.ts";
-import { RollbackDetector } from "./cluster/rollback_detection/mod.ts";
+import type { NodeEpochHistory } from "./cluster/membership/node_epoch_history.ts";
+import type { Identity, IdentityFile } from "./cluster/membership/identity.ts";
 import {
   admit,
   BootstrapGuard,
@@ -49,7 +43,7 @@ import {
   IdentitySaver,
   isClusterAt,
   joinCluster,
-  NodeSecret,
+  type NodeSecret,
   PeerAddresses,
   RejectionTracker,
   type Sighting,
@@ -77,8 +71,7 @@ import {
   WARN_AFTER_SHUTDOWN_MS,
 } from "./rpc/mod.ts";
 import { listenForClients, withListenFlag } from "./client_ports.ts";
-import { openNodeStore } from "./open_node_store.ts";
-import { startErasure } from "./cluster/repair/mod.ts";
+import type { NodeCredentials, NodeDirectory } from "./node_directory.ts";
 import { rolledBackText } from "./rpc/node_epochs.ts";
 import { restartEvent, restoreEvent } from "./replication/mod.ts";
 import { Services } from "./services.ts";
@@ -93,10 +86,25 @@ import { ClientTable } from "./reports/mod.ts";
  */
 const ANNOUNCE_TIMEOUT_MS = 10_000;
 
+/** What exists before a {@link RunningNode}. */
+export interface RunningNodeDeps {
+  readonly world: NodeWorld;
+  readonly logger: Logger;
+  readonly jobs: BackgroundJobs;
+  readonly credentials: NodeCredentials;
+}
+
+/** The node's open ports, and its registration with their numbers. */
+interface Ports {
+  readonly clients: ClientListener;
+  readonly peers: Peers;
+  readonly rpcServer: RpcServer;
+  readonly self: NodeInfo;
+}
+
 /** Owns all components of a node. Only `startNode` creates one. */
 export class RunningNode implements Node {
   readonly nodeId: number;
-  readonly stopped: Promise<Error | null>;
   readonly jobs: BackgroundJobs;
   readonly metrics = new MetricRegistry();
   readonly #config: NodeConfig;
@@ -113,11 +121,14 @@ export class RunningNode implements Node {
   readonly #rejections: RejectionTracker;
   readonly #dispatcher: RpcDispatcher;
   readonly #bootstrapGuard: BootstrapGuard;
-  /** See `ReplicasDeps.urgent`. */
-  readonly #urgent = new Set<string>();
+  readonly #identityFile: IdentityFile;
+  readonly #identitySaver: IdentitySaver;
+  readonly #epochs: NodeEpochHistory;
+  readonly #secret: NodeSecret;
   readonly #shareSessions: NodeShareSessions = new Map();
   readonly #shutdown: Shutdown;
-  #resolveStopped!: (reason: Error | null) => void;
+  readonly #stopped = Promise.withResolvers<Error | null>();
+  readonly stopped: Promise<Error | null> = this.#stopped.promise;
   #stopping: Promise<void> | null = null;
   /**
    * Whether the cluster may have recorded this node epoch. If so, a failed start must not roll it
@@ -126,7 +137,6 @@ export class RunningNode implements Node {
   #isAnnounced = false;
   /** Set when the cluster has permanently rejected this node. */
   #rejection: DirectoryRejectedError | null = null;
-  #stopErasure: (() => void) | null = null;
   /** Aborts a start in progress. */
   readonly #startAbort = new AbortController();
   #isServing = false;
@@ -138,16 +148,10 @@ export class RunningNode implements Node {
    */
   #isUpToDate = false;
 
-  // `start` creates these in this order. They are closed in reverse order.
-  #store: LogStore | null = null;
-  #rollbackDetector: RollbackDetector | null = null;
-  #identityFile!: IdentityFile;
-  #identitySaver!: IdentitySaver;
-  #epochs!: NodeEpochHistory;
-  #secret!: NodeSecret;
+  // `start` receives or creates these in this order. They are closed in reverse order.
+  #directory: NodeDirectory | null = null;
   #rpcServer: RpcServer | null = null;
   #peers: Peers | null = null;
-  #addresses!: PeerAddresses;
   #raft: RaftNode | null = null;
   readonly #election: FounderElection;
   #otherCluster: Sighting | null = null;
@@ -158,19 +162,22 @@ export class RunningNode implements Node {
   #broker: Broker = unavailableBroker(
     "node is starting or waiting to join the cluster: retry later, or use another node",
   );
-  #self!: NodeInfo;
   /** The advertised address of each client listener. */
   readonly clientAddresses: Address[] = [];
 
-  constructor(config: NodeConfig, world: NodeWorld) {
+  constructor(config: NodeConfig, { credentials, jobs, logger, world }: RunningNodeDeps) {
     this.nodeId = config.nodeId;
     this.#config = config;
     this.#world = world;
     this.#clientTable = new ClientTable(world.clock);
     this.#timeouts = failureTimeoutsOf(config.failureTimeoutMs);
     this.#rejections = new RejectionTracker(this.#timeouts.connectionMs);
-    this.#logger = world.logger.child({ node: config.nodeId });
-    this.jobs = new BackgroundJobs({ clock: world.clock, logger: this.#logger });
+    this.#logger = logger;
+    this.jobs = jobs;
+    this.#identityFile = credentials.identityFile;
+    this.#identitySaver = new IdentitySaver(credentials.identityFile, { clock: world.clock, jobs });
+    this.#epochs = credentials.epochs;
+    this.#secret = credentials.secret;
     this.#decompression = new DecompressionBudget(world.clock);
     this.#memory = new MemoryBudget(world.clock, config.memoryBytes);
     this.#bootstrapGuard = new BootstrapGuard(world.clock);
@@ -222,7 +229,6 @@ export class RunningNode implements Node {
       },
       close: () => this.#closeAll(),
     });
-    this.stopped = new Promise((resolve) => this.#resolveStopped = resolve);
   }
 
   get #identity(): Identity {
@@ -255,65 +261,29 @@ export class RunningNode implements Node {
   }
 
   get raftAddress(): Address {
-    return { host: this.#self.raftHost, port: this.#self.raftPort };
+    const { raft, raftAdvertiseHost } = this.#config;
+    return { host: raftAdvertiseHost, port: (this.#rpcServer?.address ?? raft).port };
   }
 
-  async start(): Promise<void> {
-    const { clock, disk, random } = this.#world;
-    this.#identityFile = await openIdentity(disk, this.nodeId, random);
-    this.#identitySaver = new IdentitySaver(this.#identityFile, { clock, jobs: this.jobs });
-    // ⛔ Open the log store before any write. If files are missing, the directory must remain
-    // untouched.
-    this.#store = await openNodeStore(this.#config, this.#world, {
-      logger: this.#logger,
-      urgent: this.#urgent,
-      isMember: this.#identity.clusterId !== null,
-    });
-    const checkpoints = this.jobs.register({
-      name: "checkpoint",
-      impact: "the journal grows, and the next startup takes longer",
-      advice: "Check the health and free space of the node's disk",
-    });
-    this.#store.observeCheckpoints((writing) => {
-      void checkpoints.track(writing);
-    });
-    const coldList = this.jobs.register({
-      name: "cold-list",
-      impact:
-        "checkpoints and memory use grow with the stored data, or the sealed segment index has no redundant copy",
-      advice: "Check the health and free space of the node's disk",
-    });
-    this.#store.observeColdList((writing) => {
-      void coldList.track(writing);
-    });
-    this.#stopErasure = startErasure({
-      store: this.#store,
-      jobs: this.jobs,
-      clock: this.#world.clock,
-      checkIntervalMs: this.#config.monitorCheckMs,
-    });
-    if (this.#identity.clusterId === null && membersOf(this.#config).length > 0) {
-      this.#identity.isJoining = true; // saved with the node epoch
-    }
-    const uuid = random.uuid();
-    this.#epochs = await NodeEpochHistory.begin(this.#identityFile, { uuid, logger: this.#logger });
-    this.#secret = new NodeSecret(this.#identityFile);
-    await this.#secret.renewKey(random);
-    this.#rollbackDetector = await RollbackDetector.open(this.#store);
-    this.#dispatcher.add([this.#rollbackDetector.endpoints], { isComplete: false });
+  /** Starts the node. From this call on, the node closes the directory. */
+  async start(directory: NodeDirectory): Promise<void> {
+    const { rollbackDetector, store, urgent } = directory;
+    this.#directory = directory;
+    this.#dispatcher.add([rollbackDetector.endpoints], { isComplete: false });
     const { incarnation } = this.#identity;
     const start = { run: this.#epochs.current, incarnation, durability: this.#config.durability };
-    this.#world.segmentEvents?.emit(restartEvent(this.#store.list(), start));
-    await this.#listen();
+    this.#world.segmentEvents?.emit(restartEvent(store.list(), start));
+    const ports = await this.#listen();
+    const { clients, peers, rpcServer, self } = ports;
     this.#startAbort.signal.throwIfAborted();
-    await this.#makeOrJoinCluster();
+    await this.#makeOrJoinCluster(ports);
     await this.#warnIfNoBackup();
-    await this.#startRaft();
+    const raft = await this.#startRaft(store, peers);
     this.#clusterWatch = watchForOtherClusters(
       {
         ...this.#world,
         jobs: this.jobs,
-        peers: this.#peers!,
+        peers,
         lastSighting: () => this.#otherCluster,
       },
       membersOf(this.#config),
@@ -325,7 +295,7 @@ export class RunningNode implements Node {
       this.#access.loginThrottle,
       this.#decompression,
       this.#access.storageQuotas,
-      this.#clients!,
+      clients,
       { metrics: shareSessionMetrics(this.#shareSessions) },
     );
     this.#services = await Services.make({
@@ -339,15 +309,15 @@ export class RunningNode implements Node {
       passwords: this.#access.passwords,
       isOpen: () => this.#access.control.isOpen,
       isRedirecting: () => this.#shutdown.hasReached("redirecting"),
-      rpcServer: this.#rpcServer!,
-      self: this.#self,
+      rpcServer,
+      self,
       machine: this.#machine,
-      raft: this.#raft!,
-      peers: this.#peers!,
-      store: this.#store,
-      urgent: this.#urgent,
+      raft,
+      peers,
+      store,
+      urgent,
       storageQuotas: this.#access.storageQuotas,
-      rollbackDetector: this.#rollbackDetector,
+      rollbackDetector,
       registry: this.metrics,
       bugs: this.#bugs,
       decompression: this.#decompression,
@@ -363,12 +333,12 @@ export class RunningNode implements Node {
     await this.#waitUntilAnnounced();
     await this.#access.start(this.#services.metadata);
     this.#startAbort.signal.throwIfAborted();
-    if (this.#store.failure) throw this.#store.failure;
+    if (store.failure) throw store.failure;
     this.#broker = this.#services.broker;
     this.#isServing = true;
-    this.#clients!.startGate.open();
+    clients.startGate.open();
     this.#access.logIfOpen();
-    this.#store.failed.then((error) => this.#isolate(error));
+    store.failed.then((error) => this.#isolate(error));
   }
 
   /**
@@ -378,18 +348,11 @@ export class RunningNode implements Node {
    * restore. It writes no identity file, because the restore writes the data directory.
    */
   async findClusterOrPrepare(signal: AbortSignal): Promise<boolean> {
-    const { clock, random } = this.#world;
+    const { clock } = this.#world;
     const logger = this.#logger;
-    const noDisk = { writeSmall: () => Promise.resolve() };
-    this.#identityFile = new IdentityFile(noDisk, newIdentity(this.nodeId, random));
-    this.#epochs = await NodeEpochHistory.begin(this.#identityFile, {
-      uuid: random.uuid(),
-      logger,
-    });
-    this.#secret = new NodeSecret(this.#identityFile);
     try {
-      await this.#listen();
-      const deps = { clock, election: this.#election, logger, peers: this.#peers!, signal };
+      const { peers } = await this.#listen();
+      const deps = { clock, election: this.#election, logger, peers, signal };
       const hasCluster = async () => {
         if (await isClusterAt(deps, membersOf(this.#config))) return true;
         await this.#bootstrapGuard.waitUntilUnclaimed(this.#config, deps);
@@ -423,7 +386,7 @@ export class RunningNode implements Node {
     const services = this.#services;
     return {
       metadata: this.#machine.state,
-      store: this.#store!,
+      store: this.#directory!.store,
       memory: this.#memory,
       storageQuotas: this.#access.storageQuotas,
       get segments() {
@@ -445,15 +408,15 @@ export class RunningNode implements Node {
   /** Releases the resources of a failed start. */
   async abandon(): Promise<void> {
     await this.#closeAll();
-    if (!this.#isAnnounced) await this.#epochs?.undo();
-    this.#resolveStopped(null);
+    if (!this.#isAnnounced) await this.#epochs.undo();
+    this.#stopped.resolve(null);
   }
 
   /**
    * Binds the client and Raft ports. This comes first because other components need the actual port
    * numbers.
    */
-  async #listen(): Promise<void> {
+  async #listen(): Promise<Ports> {
     const { clock, random, network } = this.#world;
     const config = this.#config;
     const { addresses, clients } = await listenForClients({
@@ -504,7 +467,7 @@ export class RunningNode implements Node {
     }).catch((error) => {
       throw withListenFlag(error, { host: "--raft-host", port: "--raft-port" });
     });
-    this.#self = {
+    const self: NodeInfo = {
       id: this.nodeId,
       incarnation: this.#identity.incarnation,
       raftHost: config.raftAdvertiseHost,
@@ -530,6 +493,7 @@ export class RunningNode implements Node {
     const mayBootstrap = this.#identity.clusterId === null && config.join === null;
     this.#clients.startGate.close(mayBootstrap ? config.bootstrapWaitMs ?? 0 : 0);
     this.#clients.start();
+    return { clients, peers: this.#peers, rpcServer: this.#rpcServer, self };
   }
 
   #networkIdentity(): NodeIdentity {
@@ -538,10 +502,10 @@ export class RunningNode implements Node {
       clusterId: this.#identity.clusterId ?? NO_CLUSTER,
       incarnation: this.#identity.incarnation,
       nodeEpoch: this.#epochs.current,
-      raftAddress: { host: this.#self.raftHost, port: this.#self.raftPort },
+      raftAddress: this.raftAddress,
       clientAddress: this.clientAddress,
       pastNodeEpochs: this.#epochs.former,
-      rollbackCounter: this.#rollbackDetector?.counterAtStart ?? 0,
+      rollbackCounter: this.#directory?.rollbackDetector.counterAtStart ?? 0,
     };
   }
 
@@ -558,7 +522,8 @@ export class RunningNode implements Node {
       needsPassword: this.#access.passwords.areNeeded,
       isOpen: this.#access.control.isOpen ||
         (this.#isUpToDate || this.#identity.hadUsers ? false : null),
-      isRolledBack: (hello: Hello) => this.#rollbackDetector?.isRolledBackCopy(hello) ?? false,
+      isRolledBack: (hello: Hello) =>
+        this.#directory?.rollbackDetector.isRolledBackCopy(hello) ?? false,
     };
     const acceptance = admit(view, hello, side);
     const isEarly = clusterId === null && side === "incoming" && "reject" in acceptance;
@@ -608,7 +573,7 @@ export class RunningNode implements Node {
     );
   }
 
-  async #makeOrJoinCluster(): Promise<void> {
+  async #makeOrJoinCluster({ peers, self }: Ports): Promise<void> {
     const identity = this.#identity;
     const { signal } = this.#startAbort;
     const { join, joinToken } = this.#config;
@@ -619,7 +584,7 @@ export class RunningNode implements Node {
       election: this.#election,
       logger: this.#logger,
       mayBootstrap,
-      peers: this.#peers!,
+      peers,
       signal,
     };
     if (identity.clusterId !== null) {
@@ -631,7 +596,7 @@ export class RunningNode implements Node {
     const asksToJoin = join !== null || await isClusterAt(deps, addresses);
     this.#isAnnounced ||= asksToJoin;
     const hasJoined = asksToJoin &&
-      await joinCluster(identity, deps, { addresses, self: this.#self });
+      await joinCluster(identity, deps, { addresses, self });
     if (!hasJoined) await this.#bootstrapGuard.makeCluster(identity, this.#config, deps);
     delete identity.isJoining;
     await this.#identityFile.save();
@@ -647,18 +612,18 @@ export class RunningNode implements Node {
     await this.#identityFile.save().catch(() => {}); // the next start retries
   }
 
-  async #startRaft(): Promise<void> {
+  async #startRaft(store: LogStore, peers: Peers): Promise<RaftNode> {
     const { clock, random } = this.#world;
     const snapshotEntries = this.#config.bounds?.raftSnapshotEntries;
-    this.#epochs.mustHaveRaftLog(this.nodeId, this.#store!.get(RAFT_LOG_NAME));
-    this.#addresses = new PeerAddresses({
+    this.#epochs.mustHaveRaftLog(this.nodeId, store.get(RAFT_LOG_NAME));
+    const addresses = new PeerAddresses({
       identityFile: this.#identityFile,
-      peers: this.#peers!,
+      peers,
       identitySaver: this.#identitySaver,
       nodeEpoch: this.#epochs.current,
     });
     this.#machine.subscribe((change) => {
-      if (change === null || change.kind === "node") this.#nodesChanged(change);
+      if (change === null || change.kind === "node") this.#nodesChanged(change, addresses);
       if (change === null || change.kind !== "partition") this.#usersChanged(change);
     });
     const snapshots = this.jobs.register({
@@ -669,22 +634,23 @@ export class RunningNode implements Node {
     });
     this.#raft = await RaftNode.open({
       id: this.nodeId,
-      store: this.#store!,
+      store,
       clock,
       random,
       logger: this.#logger,
       leaderTimeoutMs: this.#timeouts.raftLeaderMs,
       stateMachine: this.#machine,
       send: (to, message) => {
-        METADATA_RPC.raft.send(this.#peers!, to, message);
+        METADATA_RPC.raft.send(peers, to, message);
       },
       // Only the bootstrap node may start as the sole voter, and only with an empty log.
       bootstrap: this.#identity.isBootstrapNode,
       signal: this.#startAbort.signal,
       onSnapshot: (error) => error ? snapshots.failed(error) : snapshots.succeeded(),
-      onStatus: () => this.#raftChanged(),
+      onStatus: () => this.#raftChanged(addresses),
       ...(snapshotEntries !== undefined && { snapshotEntries }),
     });
+    return this.#raft;
   }
 
   async #waitUntilAnnounced(): Promise<void> {
@@ -776,7 +742,7 @@ export class RunningNode implements Node {
     this.#peers?.close();
   }
 
-  #raftChanged(): void {
+  #raftChanged(addresses: PeerAddresses): void {
     this.#services?.raftChanged();
     const failure = this.#raft?.status.failure;
     if (failure instanceof RaftRollbackError) {
@@ -785,14 +751,14 @@ export class RunningNode implements Node {
       this.#epochs.markUnusable(why).then(() =>
         this.#rejectDirectory(`${why}. ${preserveDirectoryAdvice(this.nodeId)}`)
       );
-    } else if (failure && !this.#store?.failure && !this.#stopping) {
+    } else if (failure && !this.#directory?.store.failure && !this.#stopping) {
       this.#rejectDirectory(failure.message);
     }
-    if (this.#raft) this.#addresses.disconnectRemoved(this.#raft.status.config);
+    if (this.#raft) addresses.disconnectRemoved(this.#raft.status.config);
   }
 
   /** Updates the addresses of the other nodes. Stops this node if it was removed. */
-  #nodesChanged(change: Change | null): void {
+  #nodesChanged(change: Change | null, addresses: PeerAddresses): void {
     const { format, nodes, removed } = this.#machine.state;
     if (format > this.#identity.format) this.#updateIdentity({ format });
     if (removed.has(this.#identity.incarnation)) {
@@ -804,14 +770,15 @@ export class RunningNode implements Node {
     // While this node replays the metadata log, it encounters earlier incarnations with the same
     // id.
     const isOwn = own?.incarnation === this.#identity.incarnation;
-    if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, this.#store?.get(RAFT_LOG_NAME))) {
+    const raftLog = this.#directory?.store.get(RAFT_LOG_NAME);
+    if (isOwn && !this.#epochs.learnRegistered(own.nodeEpoch, raftLog)) {
       const cause = new UnusableDirectoryError(
         "node.json was rolled back: the Raft log has a later start of this node.",
       );
       return this.#rejectDirectory(rolledBackText(this.nodeId), nodes.size === 1 ? { cause } : {});
     }
-    this.#addresses.nodesChanged(nodes, change);
-    if (this.#raft) this.#addresses.disconnectRemoved(this.#raft.status.config);
+    addresses.nodesChanged(nodes, change);
+    if (this.#raft) addresses.disconnectRemoved(this.#raft.status.config);
   }
 
   #usersChanged(change: Change | null): void {
@@ -829,7 +796,7 @@ export class RunningNode implements Node {
   async #stop(): Promise<void> {
     this.#logger.log("info", "stopping");
     const rejection = this.#rejection;
-    this.#resolveStopped(await this.#shutdown.run().then(() => rejection, (error) => error));
+    this.#stopped.resolve(await this.#shutdown.run().then(() => rejection, (error) => error));
   }
 
   async #closeAll(): Promise<void> {
@@ -842,11 +809,11 @@ export class RunningNode implements Node {
     this.#rpcServer?.close();
     await this.#raft?.stop();
     this.#peers?.close();
-    this.#stopErasure?.();
-    await this.#identitySaver?.stop();
-    await this.#store?.close();
+    this.#directory?.stopErasure();
+    await this.#identitySaver.stop();
+    await this.#directory?.store.close();
     this.#logger.log("info", "stopped", {
-      raft: this.#self ? formatAddress(this.raftAddress) : undefined,
+      raft: this.#rpcServer ? formatAddress(this.raftAddress) : undefined,
     });
   }
 }

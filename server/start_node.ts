@@ -5,8 +5,9 @@
  */
 
 import { needsCluster } from "./cluster/membership/identity.ts";
-import { checkConfig, membersOf, type NodeConfig } from "./common/mod.ts";
-import { RunningNode } from "./node.ts";
+import { BackgroundJobs, checkConfig, membersOf, type NodeConfig } from "./common/mod.ts";
+import { RunningNode, type RunningNodeDeps } from "./node.ts";
+import { openNodeDirectory, temporaryCredentials } from "./node_directory.ts";
 import type { Node, NodeWorld } from "./types.ts";
 
 /**
@@ -32,16 +33,24 @@ export async function startNode(
   if (world.beforeBootstrap && config.join === null && await needsCluster(world.disk)) {
     config = await prepareBootstrap(config, world, signal);
   }
-  const node = new RunningNode(config, world);
+  signal?.throwIfAborted();
+  const deps = depsOf(config, world);
+  const directory = await openNodeDirectory(config, deps);
+  const node = new RunningNode(config, { ...deps, credentials: directory });
+  if (signal?.aborted) node.abortStart(signal.reason);
   signal?.addEventListener("abort", () => node.abortStart(signal.reason), { once: true });
   try {
-    signal?.throwIfAborted();
-    await node.start();
+    await node.start(directory);
   } catch (error) {
     await node.abandon();
     throw error;
   }
   return node;
+}
+
+function depsOf({ nodeId }: NodeConfig, world: NodeWorld): Omit<RunningNodeDeps, "credentials"> {
+  const logger = world.logger.child({ node: nodeId });
+  return { world, logger, jobs: new BackgroundJobs({ clock: world.clock, logger }) };
 }
 
 /**
@@ -53,7 +62,10 @@ async function prepareBootstrap(
   { ownerListener: _, ...world }: NodeWorld,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<NodeConfig> {
-  const hasCluster = await new RunningNode(config, world).findClusterOrPrepare(signal);
+  const deps = depsOf(config, world);
+  const credentials = await temporaryCredentials(config, deps);
+  const node = new RunningNode(config, { ...deps, credentials });
+  const hasCluster = await node.findClusterOrPrepare(signal);
   if (!hasCluster) return { ...config, bootstrapWaitMs: 0 };
   // ⛔ The node must join, even if the only member that responded stops now.
   const [join, ...otherMembers] = membersOf(config);
