@@ -23,7 +23,7 @@ import { EXIT } from "../common/mod.ts";
 import { BufferedOutput } from "../inspect/dump.ts";
 import { alignedTable } from "../shell/table.ts";
 import { type FormatFlags, messagePrinter } from "../shell/message_format.ts";
-import type { BackupFlags, RestoreDeps, RestoreFlags } from "./restore_command.ts";
+import type { BackupFlags, RestoreDeps, RestoreFlags } from "./types.ts";
 import {
   describeLosses,
   restorePointLine,

@@ -5,9 +5,5 @@
  * @module
  */
 
-export {
-  addBackupOptions,
-  type BackupFlags,
-  makeRestoreCommand,
-  selectsBackup,
-} from "./restore_command.ts";
+export { addBackupOptions, makeRestoreCommand, selectsBackup } from "./restore_command.ts";
+export type { BackupFlags } from "./types.ts";

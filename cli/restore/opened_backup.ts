@@ -20,7 +20,7 @@ import { LogLimiter, ObjectStoreError, printableText } from "../../world/mod.ts"
 import { RealClock, sha256InBackground } from "../../world/real/mod.ts";
 import { openBucket } from "../workers/bucket_thread.ts";
 import { FailureError, type Output } from "../common/mod.ts";
-import type { BackupFlags, RestoreDeps } from "./restore_command.ts";
+import type { BackupFlags, RestoreDeps } from "./types.ts";
 import { bytesText, counted, durationText, grouped } from "../../world/units.ts";
 
 /** Maximum number of lines per warning type. */

@@ -9,47 +9,16 @@
 
 import { Command, InvalidArgumentError, Option } from "commander";
 import { NODE_ID_MAX } from "../../server/common/config.ts";
-import type { Address } from "../../world/mod.ts";
 import {
-  type AccessFlags,
   addAccessOptions,
   addressOption,
   bucketUrl,
   integerBetween,
-  type Output,
   parseTime,
   TIME_FORMS,
   UsageError,
 } from "../common/mod.ts";
-import type { WorkerSource } from "../workers/mod.ts";
-
-/** Flags that select a backup and a restore point. */
-export interface BackupFlags {
-  bucket: string;
-  cluster?: string;
-  /** Time of the restore point, in milliseconds since the Unix epoch. */
-  at?: number;
-}
-
-/** Flags of `walrus restore`. */
-export interface RestoreFlags extends BackupFlags, AccessFlags {
-  nodeId: number;
-  fromDir?: string[];
-  yes?: boolean;
-  dryRun?: boolean;
-  json?: boolean;
-  download?: "all" | "needed";
-  topic?: string;
-  as?: string;
-  consumers?: boolean;
-  addr: (Address | string)[];
-}
-
-/** Dependencies of the backup commands. */
-export interface RestoreDeps {
-  output: Output;
-  worker?: WorkerSource | undefined;
-}
+import type { BackupFlags, RestoreDeps, RestoreFlags } from "./types.ts";
 
 /** Adds the flags of {@link BackupFlags}. */
 export function addBackupOptions(command: Command, description: string): Command {

@@ -19,7 +19,7 @@ import {
   passwordPrompt,
 } from "../common/mod.ts";
 import { readPartitions } from "./backup_inspection.ts";
-import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
+import type { RestoreDeps, RestoreFlags } from "./types.ts";
 import {
   describeLosses,
   restorePointLine,

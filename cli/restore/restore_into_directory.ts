@@ -17,7 +17,7 @@ import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import { defaultDataDir, describeError, EXIT, FailureError } from "../common/mod.ts";
 import { validateImageDataDir } from "../common/image_volume.ts";
 import { chownToDirectoryOwner, prepareDataDirectory, volumeOf } from "../common/data_directory.ts";
-import type { RestoreDeps, RestoreFlags } from "./restore_command.ts";
+import type { RestoreDeps, RestoreFlags } from "./types.ts";
 import {
   describeLosses,
   describePausedMirror,

@@ -35,6 +35,7 @@ import { emptyExtent } from "./frame_allocator.ts";
 import { assert, DIRECT_BLOCK_BYTES, hasSlowAssertions } from "../../world/mod.ts";
 import { DiskFullError } from "../common/mod.ts";
 import type { CheckpointContent, CheckpointWriter } from "./checkpoint_writer.ts";
+import type { CommitCycles } from "./commit_cycles.ts";
 import type { CommitRecorder } from "./commit_recorder.ts";
 import type { Cycle, CycleLayout } from "./cycle.ts";
 import { isNoSpace } from "./extent_placer.ts";
@@ -46,7 +47,6 @@ import {
   type ExtentImage,
   type LogImage,
 } from "../layout/mod.ts";
-import type { GroupCommit } from "./group_commit.ts";
 import { type Journal, type JournalData, LINK_BYTES } from "./journal.ts";
 import type { LogState } from "./log_state.ts";
 import type { Reserve } from "./reserve.ts";
@@ -189,7 +189,7 @@ export class CheckpointManager {
   /** Number of checkpoints and journal epochs that this process has started. */
   serial = 0;
   /** The store's group commit. Set by the store after construction. */
-  commit!: GroupCommit;
+  commit!: CommitCycles;
 
   constructor(store: StoreDeps, options: CheckpointManagerOptions) {
     this.#store = store;

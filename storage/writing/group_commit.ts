@@ -28,6 +28,7 @@
 
 import { assert, hasSlowAssertions, nextTurn, type Timer } from "../../world/mod.ts";
 import type { CheckpointManager } from "./checkpoint_manager.ts";
+import type { CommitCycles } from "./commit_cycles.ts";
 import { CommitDelay } from "./commit_delay.ts";
 import type { CommitRecorder } from "./commit_recorder.ts";
 import { Cycle, type CycleLayout } from "./cycle.ts";
@@ -60,7 +61,7 @@ const FEW_WAITERS = 4;
  * Runs the commit cycles of one store, and owns its failure state. The store submits all appends
  * and syncs to it.
  */
-export class GroupCommit {
+export class GroupCommit implements CommitCycles {
   readonly latency = new LatencyBuckets();
   readonly counts = { appends: 0, records: 0, payloadBytes: 0, commits: 0, syncs: 0 };
   /** Bytes of frames written since the store was opened. */

@@ -35,8 +35,6 @@ const BACK_REFERENCES: Readonly<Record<string, readonly string[]>> = {
   // The state delegates each family of commands to a function in another file, which reads and
   // modifies that state.
   "server/metadata/state.ts": ["MetadataState"],
-  // Each commit cycle may start a checkpoint, and a checkpoint waits for commit cycles.
-  "storage/writing/group_commit.ts": ["GroupCommit"],
   // The writer sends batches through its replica streams, which report each acknowledgement to the
   // writer.
   "server/replication/leader/segment_writer.ts": ["SegmentWriter"],
