@@ -255,6 +255,7 @@ class Tail implements Loop {
       );
     }
     this.#mode = "each";
+    if (this.#deps.consumer.closed.aborted) return;
     // A rebalance can interrupt the attempts, so only a success resets this count.
     let failures = 0;
     const attempt = async ({ messages, signal }: Yielded): Promise<"done" | "again"> => {
@@ -493,6 +494,7 @@ class Tail implements Loop {
         throw error;
       });
     if (await this.#retry(exists)) return false;
+    this.#signal.throwIfAborted();
     const text = `The consumer of ${this.#topic} waits for that topic, which doesn't exist yet.`;
     this.#errors.report(Object.assign(new UnknownTopicError(text), { code: "unknownTopic" }));
     while (!await this.#retry(exists)) await sleep(clock, TOPIC_CHECK_MS, this.#signal);

@@ -48,7 +48,7 @@ async function member(
     isKilled = true;
     return stop();
   };
-  return { errors, kill, running, stop };
+  return { client, errors, kill, running, stop };
 }
 
 async function until({ clock }: ClientCluster, isDone: () => unknown): Promise<void> {
@@ -181,6 +181,15 @@ Deno.test("each() resolves after an abort, once the handler has ended", () =>
     await running;
     assert.deepEqual(await committed(cluster), [1]);
     await stop();
+  }));
+
+Deno.test("each() resolves if it was stopped before its start, as a queue's does", () =>
+  clientCluster({}, async (cluster) => {
+    const aborted = await member(cluster, () => {}, { topic: "late", signal: AbortSignal.abort() });
+    await aborted.running;
+    assert.deepEqual(aborted.errors, []);
+    await aborted.client.close();
+    await aborted.client.tail("t", { group: "g" }).each(() => {});
   }));
 
 Deno.test("each() rejects a loop without a group, or one that has started", () =>
