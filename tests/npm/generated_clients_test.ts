@@ -18,12 +18,11 @@ const EXAMPLES = [
 
 for (const { check, file, language, program } of EXAMPLES) {
   testThatNeeds(program, "curl")(
-    `A generated ${language} client produces and reads`,
+    `A generated ${language} client produces and reads, and shows a refusal`,
     () =>
       inFolder(async (folder) => {
         await using node = await startTestNode();
         await using client = await WalrusClient.connect(node.address);
-        await client.createTopic("logs");
         const textAt = (index: number) =>
           BLOCKS[index]!.text.replaceAll("127.0.0.1:8080", node.address);
         const index = BLOCKS.findIndex(({ detail }) => detail === file);
@@ -32,6 +31,10 @@ for (const { check, file, language, program } of EXAMPLES) {
         project.write("package.json", "{}");
         const output = await project.run([textAt(0), textAt(index + 1), check].join("\n"));
         assert.match(output, new RegExp(`^"?from ${language}"?$`, "m"));
+        await client.http("DELETE /v1/topics/logs");
+        const lastCommand = textAt(index + 1).trim().split("\n").at(-1)!;
+        const again = project.run(`PATH=$PWD/venv/bin:$PATH ${lastCommand}`);
+        await assert.rejects(again, /404.*unknownTopic/);
       }),
   );
 }
