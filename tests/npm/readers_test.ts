@@ -12,9 +12,10 @@ import { buildLibraryPackage } from "../../packaging/npm/mod.ts";
 import { ROOT } from "../../packaging/tools.ts";
 import { until } from "../cluster/load.ts";
 import { startTestNode } from "../helpers/test_node.ts";
-import { Project } from "./project.ts";
+import { blocksIn, Project } from "./project.ts";
 
 const RXJS = "rxjs@7.8.2";
+const BLOCKS = blocksIn("docs/guides/readers.md");
 const RUNTIMES = { Node: "node", Deno: `${Deno.execPath()} run -q -A` } as const;
 const IDS = Array.from({ length: 40 }, (_, id) => id);
 /** For the ending `trim`: the reader is at the first offset, and the log starts at the second. */
@@ -148,6 +149,45 @@ function documentedCases(ending: Case["ending"]): Case[] {
   // A handler has no `break`.
   return ending === "break" ? loops : [...loops, { reader: "queue", way: "each", ending }];
 }
+
+/** Runs the guide's example that contains `marker`, on three orders. Returns its output. */
+async function runExample(marker: string, setup: string): Promise<string> {
+  await using node = await startTestNode();
+  await using client = await WalrusClient.connect(node.address);
+  await client.createTopic("orders");
+  await client.commit("orders", 0, { group: "billing" });
+  await client.produce("orders", ["a", "b", "c"]);
+  project.write(
+    "example.js",
+    `import { concatMap, defer, EMPTY, from, retry, timer } from "rxjs";
+    import { ClientClosedError, WalrusClient } from "@walrus/walrus/client";
+    const client = new WalrusClient("${node.address}");
+    ${setup}
+    ${BLOCKS.find(({ text }) => text.includes(marker))!.text}`,
+  );
+  await using program = project.start("node example.js");
+  assert.equal(await program.ended(), 0, program.output);
+  return program.output;
+}
+
+Deno.test("The guide's RxJS retry logs each error, and ends after close()", async () => {
+  const setup = `let calls = 0;
+    async function bill(message) {
+      if (message.offset === 0 && ++calls === 2) await client.close();
+      if (message.offset === 0) throw new Error("refused in call " + calls);
+    }`;
+  assert.match(await runExample("retry(", setup), /refused in call 1[^]*refused in call 2/);
+});
+
+Deno.test("The guide's race with a timeout loses no message, and gets no warning", async () => {
+  const setup = `const loop = client.tail("orders", { group: "billing" });
+    function bill(message) {
+      console.log(message.text());
+      if (message.offset === 2) setTimeout(1200).then(() => client.produce("orders", "d"));
+      if (message.offset === 3) client.close();
+    }`;
+  assert.equal(await runExample("Promise.race", setup), "a\nb\nc\nd\n");
+});
 
 for (const [name, runtime] of Object.entries(RUNTIMES)) {
   for (const ending of ENDINGS) {
