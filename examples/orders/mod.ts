@@ -4,7 +4,7 @@
  * @module
  */
 
-import { OffsetMismatchError, type WalrusClient } from "@walrus/walrus/client";
+import type { WalrusClient } from "@walrus/walrus/client";
 
 export interface Order {
   id: string;
@@ -38,15 +38,13 @@ export async function statusOf(client: WalrusClient, id: string): Promise<Status
 
 /** A consumer group. However many copies run, each order gets exactly one payment job. */
 export async function acceptOrders(client: WalrusClient): Promise<void> {
-  for await (const message of client.tail("orders", { group: "checkout", from: "earliest" })) {
+  await client.tail("orders", { group: "checkout", from: "earliest" }).each(async (message) => {
     const order = message.json<Order>();
     await client.transaction((transaction) => {
       transaction.put("status", { key: order.id, value: { ...order, state: "accepted" } });
       transaction.put("payments", { value: order, delayMs: PAYMENT_DELAY_MS });
-    }, { message }).catch((error) => {
-      if (!(error instanceof OffsetMismatchError)) throw error; // Otherwise another copy has the order.
-    });
-  }
+    }, { message });
+  });
 }
 
 /** A worker. A job may run twice, so `charge` should use the order's id as its idempotency key. */

@@ -30,6 +30,9 @@ const BLOCKS = blocksIn("docs/guides/frameworks.md");
 const NEST_MAIN = `import { NestFactory } from "@nestjs/core";
 import { OrdersModule } from "./orders.module";
 NestFactory.create(OrdersModule).then((app) => app.enableShutdownHooks().listen(process.env.PORT!));`;
+/** Replaces "`billed" in an example, so that the first call of its handler throws. */
+const FAILING_ONCE = '`${process.env.HAS_FAILED ? "" : (() => { process.env.HAS_FAILED = "1"; ' +
+  'throw new Error("the database is away"); })()}billed';
 
 const library = Deno.makeTempDirSync({ prefix: "walrus_frameworks_" });
 Deno.test.beforeAll(async () => {
@@ -45,17 +48,16 @@ interface Example {
   readonly port: number;
 }
 
-/** Starts a node, and installs a project with the guide's files below `name`. */
+/** Starts a node without topics, and installs a project with the guide's files below `name`. */
 function withExample(name: keyof typeof PACKAGES, use: (example: Example) => Promise<void>) {
   return inFolder(async (folder) => {
     await using node = await startTestNode();
     await using client = await WalrusClient.connect(node.address);
-    await client.createTopic("orders");
     const project = new Project(folder);
     for (const { detail, text } of BLOCKS.filter(({ detail }) => detail.startsWith(`${name}/`))) {
       const path = detail.slice(name.length + 1);
       await Deno.mkdir(dirname(`${folder}/${path}`), { recursive: true });
-      project.write(path, text);
+      project.write(path, text.replace("`billed", FAILING_ONCE));
     }
     project.write("package.json", name === "function" ? '{ "type": "module" }' : "{}");
     await project.run(`npm install --no-audit --prefer-offline ${library}/*.tgz ${PACKAGES[name]}`);
@@ -80,7 +82,7 @@ async function post(port: number, path: string, id: number): Promise<Record<stri
   return JSON.parse(text);
 }
 
-Deno.test("The NestJS example produces, consumes, and commits when it stops", () =>
+Deno.test("The NestJS example survives a late topic and an error, and commits at its stop", () =>
   withExample("nest", async ({ address, client, port, project }) => {
     project.write("src/main.ts", NEST_MAIN);
     await project.run(
@@ -88,8 +90,11 @@ Deno.test("The NestJS example produces, consumes, and commits when it stops", ()
         "--emitDecoratorMetadata --outDir dist src/main.ts",
     );
     await using app = project.start(`env PORT=${port} WALRUS_ADDR=${address} node dist/main.js`);
+    await app.waitFor(/waits for that topic/);
+    await client.createTopic("orders");
     assert.equal((await post(port, "/orders", 1)).offset, 0);
     await app.waitFor(/billed \{"id":1\}/);
+    assert.match(app.output, /orders\/0@0 failed: .*database/);
     Deno.kill(app.pid, "SIGTERM");
     await app.ended();
     const group = await client.http<{ members: unknown[] }>("GET /v1/groups/billing");
@@ -97,19 +102,25 @@ Deno.test("The NestJS example produces, consumes, and commits when it stops", ()
     assert.deepEqual([group.members, offsets!.committedOffset], [[], 1]);
   }));
 
-Deno.test("The Next.js example builds without a node, runs, and survives a hot reload", () =>
-  withExample("next", async ({ address, port, project }) => {
+Deno.test("The Next.js example survives a late topic, an error and a hot reload", () =>
+  withExample("next", async ({ address, client, port, project }) => {
     const next = `env NEXT_TELEMETRY_DISABLED=1 PORT=${port} WALRUS_ADDR=${address} next`;
     await project.run("NEXT_TELEMETRY_DISABLED=1 WALRUS_ADDR=127.0.0.1:1 next build");
     {
       await using server = project.start(`${next} start`);
+      await server.waitFor(/waits for that topic/);
+      await client.createTopic("orders");
       await post(port, "/orders", 1);
       await server.waitFor(/billed \{"id":1\}/);
+      assert.match(server.output, /orders\/0@0 failed: .*database/);
+      await client.http("DELETE /v1/topics/orders");
+      assert.equal(await server.ended(), 1, "no retry can help, so the server exits");
+      await client.createTopic("orders");
     }
     await using server = project.start(`${next} dev`);
     await post(port, "/orders", 2);
     await server.waitFor(/billed \{"id":2\}/);
-    await project.run("sed -i 's/`billed/`charged/' lib/billing.js");
+    await project.run("sed -i 's/}billed/}charged/' lib/billing.js");
     await until("the new code gets an order", async () => {
       await post(port, "/orders", 3);
       return server.output.includes("charged {");
@@ -117,30 +128,41 @@ Deno.test("The Next.js example builds without a node, runs, and survives a hot r
   }));
 
 Deno.test("The function's example produces, and works off its queue", () =>
-  withExample("function", async ({ address, port, project }) => {
+  withExample("function", async ({ address, client, port, project }) => {
     const start = (target: string) =>
       project.start(
         `env WALRUS_ADDR=${address} functions-framework --target=${target} --port=${port}`,
       );
     {
-      await using _order = start("order");
+      await using order = start("order");
+      await order.waitFor(/Serving function/);
+      await client.createTopic("orders");
       for (const id of [0, 1]) assert.equal((await post(port, "/", id)).offset, id);
     }
-    await using _bill = start("bill");
-    assert.equal((await post(port, "/", 0)).accepted, 2);
+    await using bill = start("bill");
+    let accepted = 0;
+    await until("both orders are billed", async () => {
+      accepted += (await post(port, "/", 0)).accepted!;
+      return accepted === 2;
+    });
+    await bill.waitFor(/the database is away/);
   }));
 
 Deno.test("The Worker's example serves several requests, and works off its queue", () =>
-  withExample("worker", async ({ address, port, project }) => {
+  withExample("worker", async ({ address, client, port, project }) => {
     await project.run(`sed -i 's/127.0.0.1:8080/${address}/' wrangler.jsonc`);
     await using wrangler = project.start(
       "env WRANGLER_SEND_METRICS=false CLOUDFLARE_CF_FETCH_ENABLED=false XDG_CONFIG_HOME=$PWD " +
         `wrangler dev --test-scheduled --ip 127.0.0.1 --port ${port} --inspector-port 0`,
     );
     await wrangler.waitFor(/Ready on/);
+    await client.createTopic("orders");
     for (const id of [0, 1, 2]) assert.equal((await post(port, "/", id)).offset, id);
-    await (await fetch(`http://127.0.0.1:${port}/__scheduled`)).text();
-    await wrangler.waitFor(/billed \{"id":2\}/);
+    await until("all orders are billed", async () => {
+      await (await fetch(`http://127.0.0.1:${port}/__scheduled`)).text();
+      return [0, 1, 2].every((id) => wrangler.output.includes(`billed {"id":${id}}`));
+    });
+    await wrangler.waitFor(/the database is away/);
   }));
 
 Deno.test("The tracing recipe continues a trace, in both directions with KafkaJS", () =>
