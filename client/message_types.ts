@@ -45,7 +45,10 @@ export type Bytes = Uint8Array | string;
 export interface NewMessage {
   /** `null` is a tombstone. `undefined` is an error. */
   value: Bytes | null;
-  /** Messages with the same key go to the same partition, as with Kafka clients. Default: none. */
+  /**
+   * Messages with the same key go to the same partition, while the number of partitions and the
+   * partitioner stay the same. See `partitionOfKey`. Default: none.
+   */
   key?: Bytes | null;
   headers?: readonly { name: string; value: Bytes | null }[];
   /** Milliseconds since the Unix epoch. Default: the current time. */

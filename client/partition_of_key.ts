@@ -8,8 +8,9 @@ import { PARTITION_OF_KEY } from "./signatures.ts";
 import { partitionOfKey as uncheckedPartitionOfKey } from "./wire/key_partition.ts";
 
 /**
- * Returns the partition for a key, using Kafka's default partitioner. Messages with the same key
- * therefore go to the same partition, regardless of the client.
+ * Returns the partition for a key, as Kafka's Java client does by default. A key keeps its
+ * partition while the number of partitions is unchanged, and all producers use this partitioner.
+ * librdkafka's default is another one.
  *
  * @throws {TypeError} if the key is not a `Uint8Array`, or `partitions` is not a positive integer.
  */

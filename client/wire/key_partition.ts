@@ -11,8 +11,9 @@ const WORD_BYTES = 4;
 const SIGN_CLEAR_MASK = 0x7fffffff;
 
 /**
- * Returns the partition for a key, using Kafka's default partitioner. Messages with the same key
- * therefore go to the same partition, regardless of the client.
+ * Returns the partition for a key, as Kafka's Java client does by default. A key keeps its
+ * partition while the number of partitions is unchanged, and all producers use this partitioner.
+ * librdkafka's default is another one.
  */
 export function partitionOfKey(key: Uint8Array, partitions: number): number {
   return (murmur2(key) & SIGN_CLEAR_MASK) % partitions;

@@ -73,7 +73,8 @@ export interface ReserveOptions {
   /**
    * Whether the reserved space starts small and grows with the store, as in the embedded library.
    * If set, `bytes` and `aheadBytes.min` are halved, down to an eighth, while their sum exceeds
-   * half of the data files' size.
+   * half of the data files' size. A store is *small* while they are scaled down. The library sets
+   * this option whatever its size.
    */
   growsWithStore?: boolean;
   /**
@@ -304,7 +305,7 @@ export class Reserve {
     const fits = this.#tryReserveInFiles(pendingBytes + batchBytes);
     // `fits` means that free space in the data files can stand in for the missing reserve file. If
     // it can't, reject this append, and try to restore the file in the background for later ones.
-    // A small store (`growsWithStore`) tries in either case, because its free space soon runs out.
+    // The library (`growsWithStore`) tries in either case, because it has little free space.
     if (!fits || this.#options.growsWithStore) this.#maybeReserve();
     if (fits) return null;
     if (this.#lastError !== null) {
@@ -340,7 +341,7 @@ export class Reserve {
    * after `newBytes` more enter the journal. That file normally holds the space that a restart
    * needs on a full disk.
    *
-   * A small store (`growsWithStore`) also allocates a range (`#heldRange`), into which a restart
+   * The library (`growsWithStore`) also allocates a range (`#heldRange`), into which a restart
    * can copy the journal. Otherwise one append could double a log's extents, and take all free
    * space.
    *
@@ -384,7 +385,7 @@ export class Reserve {
   }
 
   /**
-   * Awaits a trim. In a small store (`growsWithStore`), it releases the reserved disk space if the
+   * Awaits a trim. In the library (`growsWithStore`), it releases the reserved disk space if the
    * trim finds the disk full, so that a retry can succeed. A trim may need space, because it first
    * copies the log's records from the journal to its extents.
    */

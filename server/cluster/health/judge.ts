@@ -20,7 +20,8 @@ import { blameLinks } from "./link_blame.ts";
 /**
  * The threshold for stalled appends. A node's appends *stall* if an append was slow in `count` of
  * the last `ticks` ticks. Slow means at least `share` of a tick, which is one failure timeout (1 s
- * by default). So by default: 400 ms, in 3 of the last 15 seconds.
+ * by default). So by default: 400 ms, in 3 of the last 15 seconds. An append that takes several
+ * ticks counts for each of them, so one append of three seconds is enough.
  */
 export const STALL = { share: 0.4, count: 3, ticks: 15 } as const;
 /**

@@ -52,8 +52,9 @@ export function serveAppends(routes: Routes): Endpoints {
  * Resolves with a result for each batch once the append is committed. If a local segment accepts
  * the append immediately, it is passed to the log store before this function returns.
  *
- * @param beforeAttempt Called when local metadata has the segment of an attempt. It may delay or
- * reject it.
+ * @param beforeAttempt Called before every attempt, once its segment is known. The topic's settings
+ * may have changed while the append waited, so the caller checks the batches against them again. It
+ * returns a promise to delay or reject the attempt.
  * @throws the errors of `Routes.callLeader`.
  */
 export function sendToLeader(

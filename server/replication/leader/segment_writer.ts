@@ -349,7 +349,11 @@ export class SegmentWriter {
   /**
    * Waits until the log store has written its backlog, or the writer has given up the segment. If
    * that takes longer than `diskStallMs`, the writer gives it up, so that another node becomes
-   * leader. A segment without followers can't fail over, so the call then throws `NotLeaderError`.
+   * leader.
+   *
+   * A segment without followers can't fail over, so the writer keeps it, and the call throws
+   * `NotLeaderError` instead. The node is still the leader. But that error tells the router that
+   * nothing was appended, so it retries until the request's timeout.
    */
   async #waitForStore(): Promise<void> {
     const { clock, store, timeouts } = this.#context;

@@ -13,6 +13,9 @@ import {
   OutcomeUnknownError,
   SegmentClosedError,
 } from "../../common/mod.ts";
+import { SimClock } from "../../../tests/sim/world/mod.ts";
+import { silentLogger } from "../../../world/mod.ts";
+import { Leases } from "./leases.ts";
 import { DISK_FULL_GRACE_MS } from "./segment_writer.ts";
 import { appendTo, openWriter } from "../../../tests/helpers/replication/mod.ts";
 
@@ -69,6 +72,28 @@ Deno.test("SegmentWriter.expire() abandons a segment if neither appends nor its 
   writer.expire(4 * quorumStallMs);
   assert.equal(abandoned.length, 1);
   await second;
+});
+
+Deno.test("SegmentWriter rejects an append without a lease, and writes nothing", async () => {
+  let quorumContactMs = 0;
+  const leases = new Leases({
+    clock: new SimClock(),
+    logger: silentLogger,
+    timeouts: DEFAULT_TIMEOUTS,
+    quorumContactMs: () => quorumContactMs,
+    isRemoved: () => false,
+  });
+  const { clock, writer } = await openWriter([1], 100, { leases });
+  const appendAfter = (withoutQuorumMs: number) => {
+    quorumContactMs = withoutQuorumMs;
+    leases.check();
+    return clock.settle(appendTo(writer, entry));
+  };
+  await appendAfter(DEFAULT_TIMEOUTS.leaseMs);
+  await assert.rejects(appendAfter(DEFAULT_TIMEOUTS.leaseMs + 1), /NotLeaderError.*no lease/);
+  assert.equal(writer.log.endOffset, 1);
+  await appendAfter(0);
+  assert.equal(writer.log.endOffset, 2);
 });
 
 Deno.test("SegmentWriter propagates every error from its log", async () => {

@@ -41,8 +41,9 @@ export interface TestWriter {
 export async function openWriter(
   replicas: readonly number[],
   entriesMax = 100_000,
-  { isDiskFull = false, mayFit = () => false, textEntries }: {
+  { isDiskFull = false, leases = { isValid: true } as Leases, mayFit = () => false, textEntries }: {
     isDiskFull?: boolean;
+    leases?: Leases;
     textEntries?: number;
     mayFit?: (lengthBytes: number) => boolean;
   } = {},
@@ -56,7 +57,7 @@ export async function openWriter(
     nodeId: 1,
     onReadable: () => {},
     store,
-    leases: { isValid: true } as Leases,
+    leases,
     leadershipChecks: { request: () => CONFIRMED },
     clock,
     timeouts: DEFAULT_TIMEOUTS,
