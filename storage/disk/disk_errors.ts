@@ -34,6 +34,8 @@ const DESCRIPTIONS: Record<DiskError["code"], string> = {
   Other: "unexpected system error",
 };
 
+const NO_DESCRIPTORS = "too many open files; close some, or raise the limit with ulimit -n";
+
 /** Creates a {@link DiskError} from the name of a system error, such as `EIO`. */
 export function diskError(
   systemError: string,
@@ -43,13 +45,9 @@ export function diskError(
 ): DiskError {
   const code = CODES[systemError] ?? "Other";
   const what = file === "" ? "the data directory" : file;
-  return new DiskError(
-    op,
-    code,
-    file,
-    `Can't ${op} ${what}: ${DESCRIPTIONS[code]} (${systemError}).`,
-    options,
-  );
+  const lacksDescriptors = systemError === "EMFILE" || systemError === "ENFILE";
+  const reason = lacksDescriptors ? NO_DESCRIPTORS : DESCRIPTIONS[code];
+  return new DiskError(op, code, file, `Can't ${op} ${what}: ${reason} (${systemError}).`, options);
 }
 
 /** Wraps any thrown value in a {@link DiskError}, unless it already is one. */

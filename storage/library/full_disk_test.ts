@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { DiskFullError } from "../common/mod.ts";
+import { diskError } from "../disk/disk_errors.ts";
 import type { Walrus } from "./walrus.ts";
-import { newDrive, openWalrusOn } from "../../tests/helpers/storage/mod.ts";
+import { newDrive, openWalrusOn, withMethods } from "../../tests/helpers/storage/mod.ts";
 
 const MIB = 1 << 20;
 
@@ -72,5 +74,65 @@ Deno.test("Walrus accepts the first appends after space has returned, in order a
     await using reopened = await openWalrusOn(drive);
     const entries = await reopened.readFrom("topic", count);
     assert.deepEqual(entries.map(({ payload }) => payload[0]), [1, 2, 3]);
+  }
+});
+
+Deno.test("Walrus.sync() covers a held append that returns to the store during the sync", async () => {
+  const drive = newDrive({ capacityBytes: 12 * MIB });
+  let onAllocate: (() => Promise<void>) | null = null;
+  let commitMs = 0;
+  const walrus = await openWalrusOn(drive, { fsync: "none" }, (disk) =>
+    withMethods(disk, {
+      allocate: async (...args) => {
+        await onAllocate?.();
+        await disk.allocate(...args);
+      },
+      commit: async (...args) => {
+        if (commitMs > 0) await delay(commitMs);
+        await disk.commit(...args);
+      },
+    }));
+  const count = await fill(walrus);
+  drive.capacityBytes = Infinity;
+  const synced = Promise.withResolvers<void>();
+  // Restoring the reserve is the last step before the retry. A slow sync starts just then.
+  onAllocate = async () => {
+    onAllocate = null;
+    assert.equal(walrus.topicEntryCount("topic"), count, "the append is held");
+    await walrus.commit("topic", 1);
+    commitMs = 50;
+    synced.resolve(walrus.sync());
+    await delay(1);
+  };
+  let offset: number | undefined;
+  const append = walrus.appendForTopic("topic", new Uint8Array(30_000)).then((at) => offset = at);
+  await synced.promise;
+  const offsetAtSync = offset;
+  await append;
+  await walrus.close();
+  assert.equal(offsetAtSync, count);
+});
+
+Deno.test("Walrus names a shortage of descriptors as the cause of a rejected append", async () => {
+  for (const fsync of ["each", "none"] as const) {
+    let isShort = false;
+    await using walrus = await openWalrusOn(newDrive(), { fsync }, (disk) =>
+      withMethods(disk, {
+        open: (name, options) =>
+          isShort ? Promise.reject(diskError("EMFILE", "open", name)) : disk.open(name, options),
+      }));
+    const append = (bytes: number) => walrus.appendForTopic("topic", new Uint8Array(bytes));
+    // The data files grow beyond their share, so the reserve file must grow next.
+    await append(20 * MIB);
+    isShort = true;
+    await fill(walrus);
+    for (const bytes of [30_000, MIB, 40 * MIB]) {
+      await assert.rejects(append(bytes), ({ message }: Error) => {
+        assert.match(message, /too many open files/);
+        assert.doesNotMatch(message, /disk is full|free disk space/);
+        return true;
+      });
+    }
+    isShort = false;
   }
 });

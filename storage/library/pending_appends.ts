@@ -48,6 +48,7 @@ export class PendingAppends {
   /** The held appends that the store has not seen yet. */
   readonly #queued: Append[] = [];
   #retrying: Promise<void> | null = null;
+  #retries = 0;
 
   constructor(options: PendingAppendsOptions) {
     this.#options = options;
@@ -68,6 +69,11 @@ export class PendingAppends {
   /** Resolves when the held appends are back in the store. `null` if none is held. */
   get retrying(): Promise<void> | null {
     return this.#retrying;
+  }
+
+  /** Number of times that held appends have gone back to the store. */
+  get retries(): number {
+    return this.#retries;
   }
 
   /** Resolves all committed appends now. */
@@ -102,6 +108,7 @@ export class PendingAppends {
     await undefined; // The store is still rolling back.
     await this.#options.freeSpace();
     this.#retrying = null;
+    this.#retries++;
     // The store can reject a new append at once, and an earlier one only when its commit fails.
     const returned = this.#returned.splice(0).sort((a, b) => a.firstOffset - b.firstOffset);
     for (const held of [...returned, ...this.#queued.splice(0)]) {

@@ -753,7 +753,7 @@ export class GroupCommit implements CommitCycles {
       });
     }
     const diskFullError = new DiskFullError(
-      `${(error as Error).message} Acknowledged data is safe; free disk space and retry.`,
+      `${(error as Error).message} Acknowledged data is safe; fix the cause and retry.`,
       { cause: error },
     );
     cycle.returnBatches(new Map(cycle.dirty.map((log, at) => [log, cycle.stagedFramesAt(at)])));

@@ -52,6 +52,8 @@ import { DiskFullError, hasMessages, type RecordBatch } from "../common/mod.ts";
 /** Minimum interval between attempts to reserve the space, in milliseconds. */
 const RETRY_MS = 500;
 
+const DISK_FULL = "The disk is full.";
+
 /** Bounds of the space for journaled records. The value is `min` times a power of two. */
 const AHEAD_BYTES = { min: 4 * 1024 * 1024, max: 256 * 1024 * 1024 };
 
@@ -117,6 +119,8 @@ export class Reserve {
   #isUndersized = false;
   /** The error message if the file could not be created for a reason other than lack of space. */
   #lastError: string | null = null;
+  /** Why the file is undersized. A shortage of descriptors also counts as a lack of space. */
+  #shortage = DISK_FULL;
   #isFullLogged = false;
   #work: Promise<void> | null = null;
   #nextTryMs = -Infinity;
@@ -237,7 +241,7 @@ export class Reserve {
     // The file still counts as reserved after an error other than a full disk.
     if (this.#isReserved || this.#covers(journaledBytes)) return;
     if (this.#tryReserveInFiles(journaledBytes - this.#journaledOnlyBytes)) return;
-    const text = "Failed to reserve space for the journal: the disk is full.";
+    const text = `Failed to reserve space for the journal. ${this.#shortage}`;
     throw new DiskError("allocate", "NoSpace", RESERVE_FILE, text);
   }
 
@@ -315,9 +319,7 @@ export class Reserve {
     }
     this.#logFull();
     if (!this.#options.growsWithStore) this.#retryLater();
-    return new DiskFullError(
-      "The disk is full. Nothing was appended; free disk space and retry.",
-    );
+    return new DiskFullError(`${this.#shortage} Nothing was appended; fix the cause and retry.`);
   }
 
   /** Returns whether free space in the data files can stand in for the reserve file. */
@@ -472,6 +474,8 @@ export class Reserve {
       if (this.#reservedBytes === 0) await this.#world.disk.remove(RESERVE_FILE).catch(() => {});
       if (isNoSpace(error)) {
         this.#isUndersized = true;
+        const { message } = error as Error;
+        this.#shortage = /\(E[MN]FILE\)/.test(message) ? message : DISK_FULL;
         this.#lastError = null;
         return;
       }
