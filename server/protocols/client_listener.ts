@@ -54,6 +54,13 @@ export const CLIENT_CONNECTIONS_MAX = 20_000;
  */
 const RESERVED_DESCRIPTORS = 1024;
 /**
+ * Maximum number of rejected connections that stay open to receive their error. With TLS, the error
+ * waits for the client's handshake, so a flood would otherwise take the reserved descriptors.
+ */
+const REJECTED_MAX = 32;
+/** `ownerListener` acts as the first listener. An operator can connect to it even at the limit. */
+const OWNER_PORT = { listener: 0, extraConnections: 8 };
+/**
  * Maximum fraction of the `connections` memory budget for idle sessions. The remainder is for
  * retained buffers.
  */
@@ -156,6 +163,7 @@ export class ClientListener {
   readonly #connectionsMax: number;
   readonly #sessions: Map<DetectedSession, ServedSession> = new Map();
   readonly #unauthenticated = new PendingConnections(UNAUTHENTICATED_MAX);
+  readonly #rejected = new PendingConnections(REJECTED_MAX);
   /** The session buffers that no other pool covers, as of the last check. */
   readonly #buffers: Reservation;
   /** Unreserved response bytes since the last check. */
@@ -211,7 +219,8 @@ export class ClientListener {
     for (const [number, listener] of this.#listeners.entries()) {
       acceptAll(listener, { clock, logger, who: "clients" }, (connection) => {
         if (this.#isClosed) connection.close();
-        else this.#serve(connection, listener === this.#deps.ownerListener ? 0 : number);
+        else if (listener === this.#deps.ownerListener) this.#serve(connection, OWNER_PORT);
+        else this.#serve(connection, { listener: number, extraConnections: 0 });
       });
     }
     this.#armSweep();
@@ -296,7 +305,7 @@ export class ClientListener {
     for (const { connection } of this.#sessions.values()) connection.close();
   }
 
-  #serve(accepted: Connection, listener: number): void {
+  #serve(accepted: Connection, { extraConnections, listener }: typeof OWNER_PORT): void {
     const { clock, openAccess, quotas } = this.#deps;
     let stopTimer: (() => void) | null = null;
     const keepOpen = () => {
@@ -350,13 +359,15 @@ export class ClientListener {
       },
     };
     const session = new DetectedSession(client, { ...this.#deps, onBroken });
-    if (this.#sessions.size >= this.#connectionsMax) {
+    if (this.#sessions.size >= this.#connectionsMax + extraConnections) {
       // Clients recognize `unavailable` and fail over to another node (client/errors.ts).
       const reason = `this node has reached its limit of ${this.#connectionsMax} connections`;
       keepOpen();
       this.#log("warn", "connection limit reached; rejecting new clients", {
         connections: this.#connectionsMax,
       });
+      this.#rejected.add(connection);
+      connection.closed.addEventListener("abort", () => this.#rejected.delete(connection));
       return session.end(wireMessage(new UnavailableError(reason)));
     }
     const ended = session.run().finally(() => {

@@ -159,6 +159,28 @@ Deno.test("ClientListener keeps file descriptors back from clients", async () =>
   }
 });
 
+Deno.test("ClientListener closes rejected connections of a flood, and still admits the owner", async () => {
+  const clock = new SimClock();
+  const clients = Array.from({ length: 500 }, () => new FakeConnection());
+  // As in a TLS handshake that the client never completes.
+  for (const client of clients) client.isReadPaused = true;
+  const owner = new FakeConnection();
+  const ownerListener = listenerOf([owner]);
+  const accept = ownerListener.accept;
+  ownerListener.accept = () => sleep(clock, 500).then(accept);
+  const deps = partsWith(clock, unavailableBroker("not needed"));
+  const listening = new ClientListener([listenerOf(clients)], {
+    ...deps,
+    openFilesMax: 256,
+    ownerListener,
+  });
+  listening.start();
+  await clock.runFor(1000);
+  assert.equal(clients.filter(({ isClosed }) => !isClosed).length, 128 + 32);
+  assert.equal(owner.isClosed, false);
+  listening.close();
+});
+
 Deno.test("ClientListener doesn't disconnect a client that reads a large response slowly", async () => {
   const clock = new SimClock();
   const bytesPerMs = 100;
