@@ -1,18 +1,16 @@
 import assert from "node:assert/strict";
-import type { Disk } from "../../world/mod.ts";
+import { type Disk, silentLogger } from "../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
 import { DiskFullError } from "../common/mod.ts";
-import type { Walrus } from "./walrus.ts";
+import { Walrus } from "./walrus.ts";
 import { drain, newDrive, openWalrusOn, withMethods } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 
 const decoder = new TextDecoder();
 
 /** Opens the store, after killing the process that had it open. */
-function open(drive: SimDrive, wrap = (disk: Disk): Disk => disk): Promise<Walrus> {
-  return openWalrusOn(drive, {
-    limits: TINY_LIMITS,
-  }, wrap);
+function open(drive: SimDrive): Promise<Walrus> {
+  return openWalrusOn(drive, { limits: TINY_LIMITS });
 }
 
 async function readText(walrus: Walrus, topic: string): Promise<string | null> {
@@ -90,8 +88,9 @@ Deno.test("Walrus.readNext() skips no entry when a read is rejected while others
     const clock = new SimClock();
     const random = new SeededRandom(seed);
     const drive = new SimDrive({ clock, random, latencyMs: { min: 0, max: 3 } });
-    const slow = (disk: Disk) => withSlowReads(disk, clock, random);
-    const walrus = await clock.settle(open(drive, slow));
+    const disk = withSlowReads(drive.mount(), clock, random);
+    const world = { disk, clock, random, logger: silentLogger };
+    const walrus = await clock.settle(Walrus.openIn(world, { limits: TINY_LIMITS }));
     for (const text of texts) await clock.settle(walrus.appendForTopic("topic", text));
     const seen: string[] = [];
     const read = async () => {
