@@ -4,6 +4,8 @@
  * @module
  */
 
+import type { Requirement } from "./requirements.ts";
+
 /** An entry of the benchmark list. */
 export interface Benchmark {
   /** One-line description for the usage text. */
@@ -13,6 +15,8 @@ export interface Benchmark {
   readonly hasHelp?: boolean;
   /** Whether the program accepts `--dir`, which `--disk` needs. */
   readonly hasDir?: boolean;
+  /** What must be installed before the program starts. Optional peers are not listed. */
+  readonly needs?: readonly Requirement[];
 }
 
 /** All benchmarks, keyed by their name in `deno task benchmarks NAME`. */
@@ -31,16 +35,19 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   "compare-original": {
     summary: "the library compared with the original Walrus and RocksDB",
     program: new URL("peers/original_tables.ts", import.meta.url),
+    needs: ["cargo", "rocksdb"],
     hasDir: true,
   },
   "compare-sqlite": {
     summary: "the library compared with SQLite, one synced append at a time",
     program: new URL("peers/sqlite.ts", import.meta.url),
+    needs: ["python"],
     hasDir: true,
   },
   "compare-workers": {
     summary: "failing share consumers, on Walrus and on Kafka",
     program: new URL("peers/workers.ts", import.meta.url),
+    needs: ["java", "maven"],
   },
   storage: {
     summary: "the storage engine",
@@ -63,6 +70,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   application: {
     summary: "a Node.js application, on Walrus, NATS and BullMQ",
     program: new URL("application/main.ts", import.meta.url),
+    needs: ["npm", "nats", "redis"],
     hasDir: true,
   },
   partitions: {
@@ -76,6 +84,7 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   terabytes: {
     summary: "a node with 20 TB: start, memory, a full disk",
     program: new URL("scaling/terabytes.ts", import.meta.url),
+    needs: ["unshare"],
   },
   "aged-metadata": {
     summary: "a node with ten million segments in the bucket",
@@ -88,5 +97,6 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   "memory-limit": {
     summary: "a node in a cgroup of 512 MiB under full load",
     program: new URL("scaling/memory_limit.ts", import.meta.url),
+    needs: ["kcat"],
   },
 };

@@ -10,6 +10,7 @@
 import { fileURLToPath } from "node:url";
 import { type Benchmark, BENCHMARKS } from "./benchmarks.ts";
 import { DISK_NAMES, mountDisk } from "./disks/volume.ts";
+import { mustHave, RequirementError } from "./requirements.ts";
 
 const HELP_FLAGS: readonly string[] = ["--help", "-h"];
 
@@ -69,9 +70,16 @@ async function main([name, ...args]: readonly string[]): Promise<number> {
     console.error(`Unknown benchmark "${name}".\n\n${usage()}`);
     return 2;
   }
-  const { hasHelp, program } = BENCHMARKS[name]!;
+  const { hasHelp, needs = [], program } = BENCHMARKS[name]!;
   if (!args.some((arg) => HELP_FLAGS.includes(arg))) {
-    return await runOnDisk(BENCHMARKS[name]!, args);
+    try {
+      await mustHave(needs);
+      return await runOnDisk(BENCHMARKS[name]!, args);
+    } catch (error) {
+      if (!(error instanceof RequirementError)) throw error;
+      console.error(`Can't run the benchmark ${name}: ${error.message}.`);
+      return 1;
+    }
   }
   if (hasHelp) return await run(program, ["--help"]);
   console.log(moduleCommentOf(program));

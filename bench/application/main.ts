@@ -1,6 +1,6 @@
 /**
  * Measures what a Node.js application does: our client beside KafkaJS, NATS JetStream and BullMQ.
- * All have default options, and take turns. Needs `node`, `npm`, `nats-server` and `redis-server`.
+ * All have default options, and take turns. Needs Node.js, Redis, and NATS 2.10 or later.
  *
  *     deno task benchmarks application [--rounds 3] [--seconds 10] [--only REGEX] [--dir DIRECTORY]
  *                                      [--other COMMIT]
@@ -63,7 +63,6 @@ const { values: flags } = parseArgs({
   },
 });
 const { tools } = await findTools(new Set(["redis"]));
-for (const program of ["nats-server", "redis-server"]) await runProgram(program, ["--version"]);
 await Deno.mkdir(PROJECT, { recursive: true });
 await runProgram("npm", ["install", "--ignore-scripts", "--prefix", PROJECT, ...PACKAGES]);
 

@@ -442,8 +442,13 @@ function summary(values: readonly number[]): Record<"p50" | "p99" | "max", numbe
 const MEASURES: Record<string, () => Promise<Report>> = {
   kills: () => measured({}, measureKills),
   coordinator: () => measured({}, measureCoordinator),
-  cuts: () =>
-    Namespaces.with((network) => measured({}, (running) => measureCuts(running, network), network)),
+  cuts: async () => {
+    const reason = await Namespaces.whyNot();
+    if (reason !== null) return { skipped: `${reason}: install iproute2, and run as root` };
+    return await Namespaces.with((network) =>
+      measured({}, (running) => measureCuts(running, network), network)
+    );
+  },
   polls: () => measured({}, measurePolls),
   rollovers: () =>
     measured({ WALRUS_MAX_SEGMENT_ENTRIES: `${ROLLOVER_ENTRIES}` }, measureRollovers),

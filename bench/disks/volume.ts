@@ -8,6 +8,7 @@
 import { fileURLToPath } from "node:url";
 import { setQueueAttribute } from "../../tests/helpers/world/queue_attribute.ts";
 import { runProgram } from "../../tests/processes.ts";
+import { mustHave } from "../requirements.ts";
 
 const SOURCE = fileURLToPath(new URL("timed_file.c", import.meta.url));
 const VOLUME_BYTES = 10 * 2 ** 30;
@@ -33,6 +34,7 @@ export const DISK_NAMES: readonly string[] = Object.keys(MODELS).flatMap((
 export async function mountDisk(name: string): Promise<AsyncDisposable & { directory: string }> {
   const [model, fileSystem] = name.split("-");
   const { bytesPerSecond, flushUs, iops, latencyUs } = MODELS[model!]!;
+  await mustHave(["cc", "losetup", fileSystem === "xfs" ? "xfs" : "ext4"]);
   await using cleanup = new AsyncDisposableStack();
   const runAtEnd = (command: string, args: string[]) =>
     cleanup.defer(async () => {

@@ -6,6 +6,7 @@
  */
 
 import { fileURLToPath } from "node:url";
+import { mustHave, type Requirement } from "../requirements.ts";
 
 /** The peers' names, in execution order. */
 const PEER_NAMES = ["pwrite_loop", "rocksdb", "walrus-rust"] as const;
@@ -124,7 +125,7 @@ export async function runFio(
       `--filename=${dir}/file`,
       ...(options.mode === "direct" ? ["--direct=1"] : ["--end_fsync=1"]),
     ];
-    const { ok, output, reason } = await execute("fio", args);
+    const { ok, output, reason } = await execute("fio", args, "fio");
     if (!ok) return { ok: false, reason };
     // The rate that fio reports excludes the final sync. This one includes it.
     const { job_runtime, write } = JSON.parse(output).jobs[0];
@@ -145,7 +146,7 @@ async function compile(
   if (await isNewer(path, `${HERE}${source}`)) return { ok: true, name, path };
   const building = `${path}.${Deno.pid}`;
   const args = [...flags, "-o", building, `${HERE}${source}`, ...libraries];
-  const { ok, reason } = await execute(compiler, args);
+  const { ok, reason } = await execute(compiler, args, name === "rocksdb" ? "rocksdb" : "cc");
   if (!ok) return { ok, name, reason };
   await Deno.rename(building, path);
   return { ok, name, path };
@@ -160,7 +161,7 @@ async function buildWithCargo(name: PeerName): Promise<BuiltPeer> {
   await Deno.copyFile(`${HERE}walrus_rust/Cargo.toml`, `${copy}/Cargo.toml`);
   await Deno.copyFile(`${HERE}walrus_rust/main.rs`, `${copy}/src/main.rs`);
   const args = ["build", "--release", "--quiet", "--manifest-path", `${copy}/Cargo.toml`];
-  const { ok, reason } = await execute("cargo", args);
+  const { ok, reason } = await execute("cargo", args, "cargo");
   return ok ? { ok, name, path } : { ok, name, reason };
 }
 
@@ -175,19 +176,16 @@ async function isNewer(path: string, source: string): Promise<boolean> {
 async function execute(
   command: string,
   args: string[],
+  requirement?: Requirement,
 ): Promise<{ ok: boolean; output: string; reason: string }> {
   try {
+    if (requirement) await mustHave([requirement]);
     const { success, stdout, stderr } = await new Deno.Command(command, { args }).output();
     const decoder = new TextDecoder();
     const reason = decoder.decode(stderr).trim().slice(-REASON_CHARACTERS_MAX);
     return { ok: success, output: decoder.decode(stdout), reason };
   } catch (error) {
-    const isMissing = error instanceof Deno.errors.NotFound;
-    return {
-      ok: false,
-      output: "",
-      reason: isMissing ? `${command} was not found` : String(error),
-    };
+    return { ok: false, output: "", reason: (error as Error).message };
   }
 }
 

@@ -9,6 +9,7 @@ import { randomBytes } from "node:crypto";
 import { pause } from "../../tests/cluster/mod.ts";
 import { machineTicks, otherProcessesTicks } from "../../tests/process_usage.ts";
 import { mountDisk } from "../disks/volume.ts";
+import { mustHave } from "../requirements.ts";
 import { inTurn, type Samples } from "./comparison.ts";
 import { startJava } from "./java.ts";
 import { Counts, type Row, type Timing, type Turn } from "./row.ts";
@@ -64,6 +65,7 @@ export async function measureRow(
 ): Promise<Results> {
   const results: Results = { servers: new Map(), skipped: new Map(), noise: new Map() };
   await using stack = new AsyncDisposableStack();
+  if (row.hasTls) await mustHave(["openssl"]);
   if (row.isPinned) await reserveFirstCpu(stack);
   const turns = await startAll(row, peers, { plan, results, stack });
   if (turns.length === 0) return results;
@@ -190,6 +192,7 @@ async function startAll(
 
 /** Reserves CPU 0. Servers inherit the CPU affinity of this process. */
 async function reserveFirstCpu(stack: AsyncDisposableStack): Promise<void> {
+  await mustHave(["taskset"]);
   const taskset = (...mask: string[]) => runProgram("taskset", ["-ap", ...mask, `${Deno.pid}`]);
   const all = /mask: (\w+)/.exec((await taskset()).replaceAll(",", ""))![1]!;
   const others = BigInt(`0x${all}`) & ~1n;

@@ -7,6 +7,7 @@
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { runProgram } from "../../../tests/processes.ts";
+import { mustHave } from "../../requirements.ts";
 import type { Tools } from "./servers.ts";
 import { existsSync } from "node:fs";
 
@@ -19,7 +20,7 @@ const SLF4J_VERSION = "1.7.36";
 /** How each tool is found or built. */
 const FINDERS: Readonly<Record<keyof Tools, () => Promise<string>>> = {
   load: () => compile("load", LOAD_SOURCE),
-  redis: () => findOnPath("redis-server"),
+  redis: () => mustHave(["redis"]).then(() => "redis-server"),
   kafka: findKafka,
 };
 
@@ -45,6 +46,7 @@ export async function findTools(names: ReadonlySet<keyof Tools>): Promise<FoundT
 }
 
 async function compile(name: string, source: string): Promise<string> {
+  await mustHave(["cc"]);
   const path = `${CACHE}/${name}`;
   // Another test may be running the program.
   const made = `${path}.${crypto.randomUUID()}`;
@@ -53,20 +55,17 @@ async function compile(name: string, source: string): Promise<string> {
   return path;
 }
 
-async function findOnPath(program: string): Promise<string> {
-  await runProgram(program, ["--version"]);
-  return program;
-}
-
 /**
  * Downloads Kafka's published artifacts into one directory, with a Maven project that has only
  * dependencies.
  *
- * @throws if Maven is not installed.
+ * @throws if Java or Maven is not installed.
  */
 async function findKafka(): Promise<string> {
   const folder = `${CACHE}/kafka-${KAFKA_VERSION}`;
+  await mustHave(["java"]);
   if (existsSync(`${folder}/downloaded`)) return folder;
+  await mustHave(["maven"]);
   await Deno.mkdir(folder, { recursive: true });
   const dependencies = [
     ["org.apache.kafka", "kafka_2.13", KAFKA_VERSION],
