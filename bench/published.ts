@@ -2,10 +2,13 @@
  * The published results. `deno task benchmarks compare --record` stores them in `results.json`, and
  * generates the README's chart and table, and the table of the performance page.
  * `deno task readme:speed` generates them again without measuring.
+ * `deno task benchmarks compare-original --record` writes its own section of the performance page.
  *
  * @module
  */
 
+import { VERSION } from "../cli/common/version.ts";
+import { runProgram } from "../tests/processes.ts";
 import { rounded } from "./peers/comparison.ts";
 import { table } from "./peers/report.ts";
 import { VALUES } from "./peers/rows/everyday.ts";
@@ -24,7 +27,6 @@ const RESULTS_FILE = new URL("./results.json", import.meta.url);
 const CHART_FILE = new URL("../docs/images/throughput.svg", import.meta.url);
 const PAGE_FILE = new URL("../docs/concepts/performance.md", import.meta.url);
 const README_FILE = new URL("../README.md", import.meta.url);
-const SECTION = /(?<=<!-- Results: .* -->\n)[^]*(?=<!-- End of results -->)/;
 
 const COLUMNS = [
   { title: "Messages/s", name: VALUES.rate, hasRange: true },
@@ -104,8 +106,26 @@ function valuesTable(workloads: readonly Workload[]): string {
   ]);
 }
 
-function withSection(file: URL, section: string): [URL, string] {
-  return [file, Deno.readTextFileSync(file).replace(SECTION, `\n${section}\n\n`)];
+/** Returns the file's text, with new content in the section that `benchmark` records. */
+function withSection(
+  file: URL,
+  { benchmark, content }: { benchmark: string; content: string },
+): [URL, string] {
+  const start = `<!-- Results: .* ${benchmark} --record.* -->\n`;
+  const section = new RegExp(`(?<=${start})[^]*?(?=<!-- End of results -->)`);
+  return [file, Deno.readTextFileSync(file).replace(section, `\n${content}\n\n`)];
+}
+
+/** Formats a Markdown list whose long lines the formatter does not wrap. */
+function listOf(notes: readonly string[]): string {
+  return ["<!-- deno-fmt-ignore -->", ...notes.map((note) => `- ${note}`)].join("\n");
+}
+
+/** Returns this version, its commit, the date and the number of cores. */
+export async function describeBuild(): Promise<string> {
+  const commit = (await runProgram("git", ["rev-parse", "--short=8", "HEAD"])).trim();
+  const day = new Date().toISOString().slice(0, 10);
+  return `Walrus ${VERSION} (${commit}), ${day}, ${navigator.hardwareConcurrency} cores`;
 }
 
 /**
@@ -115,19 +135,24 @@ export function publishedFiles(measured: readonly Recorded[] = []): Map<URL, str
   const all = described([...measured, ...readRecorded()]);
   const recorded = all.map(({ conditions, row, servers }) => ({ row, conditions, servers }));
   const notes = [...new Set(all.map(({ conditions }) => `${conditions}.`))];
-  // The formatter would wrap a long line.
-  const list = ["<!-- deno-fmt-ignore -->", ...notes.map((note) => `- ${note}`)].join("\n");
+  const page = `${workloadsTable(all)}\n\n${listOf(notes)}`;
   return new Map([
     [RESULTS_FILE, `${JSON.stringify(recorded, null, 2)}\n`],
     [CHART_FILE, renderReadmeChart(all, notes)],
-    withSection(PAGE_FILE, `${workloadsTable(all)}\n\n${list}`),
-    withSection(README_FILE, valuesTable(all)),
+    withSection(PAGE_FILE, { benchmark: "compare", content: page }),
+    withSection(README_FILE, { benchmark: "compare", content: valuesTable(all) }),
   ]);
 }
 
 /** Writes the {@link publishedFiles}. */
 export function publish(measured: readonly Recorded[] = []): void {
   for (const [file, text] of publishedFiles(measured)) Deno.writeTextFileSync(file, text);
+}
+
+/** Writes the tables of `compare-original` to the performance page. */
+export function publishOriginalTables(tables: readonly string[], conditions: string): void {
+  const content = [...tables, listOf([`${conditions}.`])].join("\n\n");
+  Deno.writeTextFileSync(...withSection(PAGE_FILE, { benchmark: "compare-original", content }));
 }
 
 if (import.meta.main) publish();

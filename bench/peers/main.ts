@@ -7,9 +7,9 @@
  */
 
 import { parseArgs } from "node:util";
-import { VERSION } from "../../cli/common/version.ts";
 import { print } from "../../world/real/mod.ts";
-import { publish, workloadsOf, workloadsTable } from "../published.ts";
+import { describeBuild, publish, workloadsOf, workloadsTable } from "../published.ts";
+import { RequirementError } from "../requirements.ts";
 import { summary } from "./comparison.ts";
 import { goalsReport, rowReport } from "./report.ts";
 import type { Row, Timing } from "./row.ts";
@@ -20,10 +20,10 @@ import { sharesBy } from "./rows/queues.ts";
 import { smallTransactions, transactions } from "./rows/transactions.ts";
 import { DISK_RATE, measureRow, type Peer, type Results } from "./turns.ts";
 import { KafkaProtocol } from "./wire/kafka_protocol.ts";
+import { walrusWithoutReactor } from "./wire/no_reactor.ts";
 import { RedisProtocol } from "./wire/redis_protocol.ts";
 import { type Deployment, kafka, redis, walrus } from "./wire/servers.ts";
 import { findSource } from "./wire/tools.ts";
-import { runProgram } from "../../tests/processes.ts";
 import { TOPIC, WalrusProtocol } from "./wire/walrus_protocol.ts";
 
 const { values } = parseArgs({
@@ -51,6 +51,12 @@ const RATE = `${VALUES.rate} ÷ kafka`;
 const CPU = `${VALUES.cpu} ÷ kafka`;
 const KAFKAS = ["kafka", "kafka-sync"];
 const DEFAULT_TIMING: Timing = { rounds: 5, seconds: 1.5, warmUpSeconds: 9 };
+
+/** Returns a row that compares these values with those of a node without the reactor. */
+function reactorGain(row: Row, compared: readonly string[]): Row {
+  const timing = { rounds: 5, seconds: 1.2, warmUpSeconds: 5 };
+  return { ...row, peers: ["no-reactor"], compared, goals: {}, timing };
+}
 
 /** The rows, by group. `--only` accepts both row names and group names. */
 const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
@@ -111,6 +117,11 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
     "small-transactions": smallTransactions,
     "shares-10": sharesBy(10),
   },
+  reactor: {
+    "reactor-put": reactorGain(put, ["256 × 1: messages/s", "256 × 1: µs per message"]),
+    "reactor-latency": reactorGain(latency, ["5,000/s: p50 ms", "20,000/s: p50 ms"]),
+    "reactor-batches": reactorGain(load, ["batches/s", "µs per batch"]),
+  },
 };
 const ROWS: Readonly<Record<string, Row>> = Object.assign({}, ...Object.values(GROUPS));
 
@@ -127,6 +138,7 @@ function peersWith(deployment: Deployment): Record<string, Peer> {
       kind: walrus({ ...deployment, environment: { WALRUS_DISABLE_IO_URING: "1" } }),
       protocol: text,
     },
+    "no-reactor": { kind: walrusWithoutReactor(deployment), protocol: text },
     "walrus-kafka": { kind: walrus(deployment), protocol: produce },
     "walrus-3": { kind: walrus({ ...deployment, nodes: 3 }), protocol: text },
     kafka: { kind: kafka(deployment), protocol: produce },
@@ -176,7 +188,7 @@ function printHelp(): void {
   --warm-up S       warm-up time of a node (default: 9); tripled for Kafka, doubled for clusters
   --dir D           directory for the servers' data (default: .cache/bench)
 
-The main rows have their own defaults for --rounds, --seconds and --warm-up.`);
+The main and reactor rows have their own defaults for --rounds, --seconds and --warm-up.`);
   for (const [group, rows] of Object.entries(GROUPS)) {
     print(`\n${group}:`);
     for (const [name, { title }] of Object.entries(rows)) print(`  ${name.padEnd(19)}${title}`);
@@ -193,7 +205,7 @@ async function compareAll(): Promise<void> {
   print("Values are medians over the rounds (minimum–maximum). Ratios are computed per round.");
   const all: [string, Row, Results][] = [];
   const shapes = wanted.filter((name) => SHAPE.test(name)).map((name) => [name, everyday(name)]);
-  const commit = values.record ? await runProgram("git", ["rev-parse", "--short=8", "HEAD"]) : "";
+  const build = values.record ? await describeBuild() : "";
   for (const [name, row] of choose<Row>({ ...ROWS, ...Object.fromEntries(shapes) }, wanted)) {
     // This version runs in the middle, adjacent to both the other version and the peers.
     const usual = [...source === undefined ? [] : ["other"], "walrus", ...row.peers ?? []];
@@ -209,18 +221,17 @@ async function compareAll(): Promise<void> {
       print(rowReport(row, results));
       all.push([name, row, results]);
     } catch (error) {
-      print(`FAILED: ${Deno.inspect(error)}`);
+      print(`FAILED: ${error instanceof RequirementError ? error.message : Deno.inspect(error)}`);
       Deno.exitCode = 1;
     }
   }
-  if (all.length > 1) {
+  if (all.length > 1 && all.some(([, { goals = {} }]) => Object.keys(goals).length > 0)) {
     print(`\n## Goals, after ${Math.round(performance.now() / 1000)} s\n\n${goalsReport(all)}`);
   }
   const diskRates = all.flatMap(([, , { noise }]) => noise.get(DISK_RATE) ?? []);
-  const host = `${cores} cores, a disk that writes ${summary(diskRates)} MB/s`;
   const workloads = workloadsOf(
     new Map(all.map(([name, , results]) => [name, results])),
-    `Walrus ${VERSION} (${commit.trim()}), ${day}, ${host}`,
+    `${build}, a disk that writes ${summary(diskRates)} MB/s`,
   );
   if (workloads.length > 0) print(`\n## Summary\n\n${workloadsTable(workloads)}`);
   if (!values.record) return;

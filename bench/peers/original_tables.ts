@@ -1,18 +1,27 @@
 /**
- * `deno task benchmarks compare-original [--seconds N] [--rounds N] [--dir D]`: repeats the two
- * tables of the original Walrus's README, with our library beside its engine and RocksDB's WAL.
+ * `deno task benchmarks compare-original [--seconds N] [--rounds N] [--dir D] [--other VERSION]
+ * [--record]`: repeats the two tables of the original Walrus's README, with our library beside its
+ * engine and RocksDB's WAL.
  *
  * Ten writers append entries of 500 to 1,024 bytes, each to its own topic and one at a time. Our
- * writers share one thread, so a second row gives our library 4,000 of them, as in a server.
+ * library also runs with one writer, as in a plain loop, and with 4,000, as in a server.
+ *
+ * `--seconds` is a whole number. `--other` adds rows for the library of a commit or source directory, and for our plain-files
+ * backend. `--record` writes the tables to the performance page, without those rows.
  *
  * @module
  */
 
+import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { Walrus } from "../../mod.ts";
+import { runProgram } from "../../tests/processes.ts";
 import { print } from "../../world/real/mod.ts";
+import { describeBuild, publishOriginalTables } from "../published.ts";
+import { divide, rounded, summary } from "./comparison.ts";
+import type { LibraryTurn } from "./library_appends.ts";
 import { buildPeer, runPeer } from "./mod.ts";
-import { median } from "./wire/median.ts";
+import { table } from "./report.ts";
+import { findSource } from "./wire/tools.ts";
 
 const { values } = parseArgs({
   args: Deno.args,
@@ -20,78 +29,119 @@ const { values } = parseArgs({
     seconds: { type: "string", default: "3" },
     rounds: { type: "string", default: "5" },
     dir: { type: "string", default: ".cache/bench" },
+    other: { type: "string" },
+    record: { type: "boolean", default: false },
   },
 });
 
-type Sync = "none" | "each";
-/** Returns the appends per second of one turn. */
-type Engine = (sync: Sync) => Promise<number>;
+type Sync = LibraryTurn["sync"];
 
-const WRITERS = 10;
-/** A turn ends after this many entries, about 750 MB, or after `--seconds`. */
-const ENTRIES_MAX = 1_000_000;
-const TOPICS = Array.from({ length: WRITERS }, (_, index) => `topic-${index}`);
-const PAYLOADS = Array.from(
-  { length: 525 },
-  (_, index) => crypto.getRandomValues(new Uint8Array(500 + index)),
-);
+/** A row of both tables. */
+interface Engine {
+  readonly name: string;
+  readonly writers: number;
+  /** The appends per second that the original's README reports. */
+  readonly inReadme?: Record<Sync, string>;
+  /** The appends per second of each round. */
+  readonly rates: Record<Sync, number[]>;
+  measure(sync: Sync): Promise<number>;
+}
 
-function library(writers: number): Engine {
-  return async (fsync) => {
-    const dataDir = await Deno.makeTempDir({ dir: values.dir });
-    try {
-      await using walrus = await Walrus.open({ dataDir, fsync });
-      const startMs = performance.now();
-      let isOver = false;
-      const timer = setTimeout(() => isOver = true, 1000 * Number(values.seconds));
-      let entries = 0;
-      await Promise.all(Array.from({ length: writers }, async (_, writer) => {
-        while (!isOver && entries < ENTRIES_MAX) {
-          const payload = PAYLOADS[entries++ % PAYLOADS.length]!;
-          await walrus.appendForTopic(TOPICS[writer % WRITERS]!, payload);
-        }
-      }));
-      clearTimeout(timer);
-      return entries / (performance.now() - startMs) * 1000;
-    } finally {
-      await Deno.remove(dataDir, { recursive: true });
-    }
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+const LIBRARY_APPENDS = fileURLToPath(new URL("library_appends.ts", import.meta.url));
+const SYNCS = ["none", "each"] as const;
+const TITLES = { none: "Without fsync", each: "With an fsync for each append" };
+const PEER_WRITERS = 10;
+const LIBRARY_WRITERS = [1, PEER_WRITERS, 4000];
+/** A turn ends after a million entries, about 750 MB, or after `--seconds`. */
+const WORK = { count: 1_000_000, secondsMax: Number(values.seconds), directory: values.dir };
+
+/** The versions that the peers report, by name. */
+const peerVersions = new Map<string, string>();
+
+function library(name: string, options: Pick<LibraryTurn, "source" | "disableUring">) {
+  return (writers: number): Engine => ({
+    name,
+    writers,
+    rates: { none: [], each: [] },
+    async measure(sync) {
+      const turn: LibraryTurn = { ...WORK, ...options, sync, writers };
+      const args = ["run", "-A", "--no-config", LIBRARY_APPENDS, JSON.stringify(turn)];
+      return Number(await runProgram(Deno.execPath(), args));
+    },
+  });
+}
+
+async function peer(
+  id: "walrus-rust" | "rocksdb",
+  row: Pick<Engine, "name" | "inReadme">,
+): Promise<Engine> {
+  const built = await buildPeer(id);
+  if (!built.ok) {
+    print(`Failed to build ${id}: ${built.reason}`);
+    Deno.exit(1);
+  }
+  return {
+    ...row,
+    writers: PEER_WRITERS,
+    rates: { none: [], each: [] },
+    async measure(sync) {
+      const result = await runPeer(built, { ...WORK, threads: PEER_WRITERS, sync });
+      peerVersions.set(id, `${id} ${result.version}`);
+      return result.entries / result.seconds;
+    },
   };
 }
 
-async function peer(name: "walrus-rust" | "rocksdb"): Promise<Engine> {
-  const built = await buildPeer(name);
-  if (!built.ok) throw new Error(`failed to build ${name}: ${built.reason}`);
-  const work = { threads: WRITERS, count: ENTRIES_MAX, secondsMax: Number(values.seconds) };
-  return async (sync) => {
-    const { entries, seconds } = await runPeer(built, { ...work, sync, directory: values.dir });
-    return entries / seconds;
-  };
+/** Formats one table. Each ratio compares two rows with the same number of writers, by round. */
+function tableOf(engines: readonly Engine[], sync: Sync): string {
+  return table([
+    [TITLES[sync], "Appends/s here", "Walrus ÷ this row", "In the original's README"],
+    ...engines.map((engine) => {
+      const { inReadme, name, rates, writers } = engine;
+      const own = ours.find((row) => row.writers === writers)!;
+      return [
+        `${name}, ${rounded(writers)} ${writers === 1 ? "writer" : "writers"}`,
+        summary(rates[sync]),
+        own === engine ? "" : summary(divide(own.rates[sync], rates[sync])!),
+        inReadme?.[sync] ?? "",
+      ];
+    }),
+  ]);
 }
 
 await Deno.mkdir(values.dir, { recursive: true });
-const engines = Object.entries({
-  "Walrus, 10 writers": library(WRITERS),
-  "Walrus, 4,000 writers": library(4000),
-  "The original, 10 writers": await peer("walrus-rust"),
-  "RocksDB's WAL, 10 writers": await peer("rocksdb"),
-});
-const format = (rate: number) => Number(rate.toPrecision(3)).toLocaleString("en");
-for (const sync of ["none", "each"] as const) {
-  const rates = engines.map((): number[] => []);
-  // Round 0 warms up. Each round starts with another engine, because a turn may pay for the files
-  // that the previous one deleted.
-  for (let round = 0; round <= Number(values.rounds); round++) {
+const ours = LIBRARY_WRITERS.map(library("Walrus", { source: ROOT, disableUring: false }));
+const recorded = [
+  ...ours,
+  await peer("walrus-rust", {
+    name: "The original",
+    inReadme: { none: "1,205,762", each: "4,980" },
+  }),
+  await peer("rocksdb", { name: "RocksDB's WAL", inReadme: { none: "432,821", each: "5,222" } }),
+];
+const engines = [...recorded];
+if (values.other !== undefined) {
+  const source = await findSource(values.other);
+  engines.push(
+    ...LIBRARY_WRITERS.map(library("Other version", { source, disableUring: false })),
+    ...[1, PEER_WRITERS].map(library("Plain files", { source: ROOT, disableUring: true })),
+  );
+}
+const build = values.record ? await describeBuild() : "";
+for (const sync of SYNCS) {
+  // Each round starts with another engine, because a turn may pay for the files that the previous
+  // one deleted.
+  for (let round = 0; round < Number(values.rounds); round++) {
     for (const turn of engines.keys()) {
-      const index = (round + turn) % engines.length;
-      const rate = await engines[index]![1](sync);
-      if (round > 0) rates[index]!.push(rate);
+      const engine = engines[(round + turn) % engines.length]!;
+      engine.rates[sync].push(await engine.measure(sync));
     }
   }
-  print(`Appends per second with fsync "${sync}": median (range)`);
-  for (const [index, [name]] of engines.entries()) {
-    const [all, width] = [rates[index]!, 28];
-    const range = `${format(Math.min(...all))}–${format(Math.max(...all))}`;
-    print(`  ${name.padEnd(width)}${format(median(all))} (${range})`);
-  }
+  print(`${tableOf(engines, sync)}\n`);
+}
+if (values.record) {
+  const timing = `${values.rounds} rounds of up to ${values.seconds} s`;
+  const conditions = [...peerVersions.values(), build, timing].join(", ");
+  publishOriginalTables(SYNCS.map((sync) => tableOf(recorded, sync)), conditions);
 }

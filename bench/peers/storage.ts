@@ -3,16 +3,11 @@
  * [--json]`: compares the Walrus storage engine with other engines. All engines run the same
  * workload sequentially, in several rounds. Peers that fail to build are reported and skipped.
  *
- * `--baseline VERSION` sets the commit or directory that the library is compared with. `--library`
- * runs only the library's rows.
- *
  * @module
  */
 
-import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import {
-  buildPeer,
   buildPeers,
   type BuiltPeer,
   type PeerName,
@@ -20,8 +15,6 @@ import {
   runFio,
   runPeer,
 } from "./mod.ts";
-import { findSource } from "./wire/tools.ts";
-import { runProgram } from "../../tests/processes.ts";
 import { type Measured, ROWS } from "../storage/mod.ts";
 import { print } from "../../world/real/mod.ts";
 
@@ -32,8 +25,6 @@ const { values } = parseArgs({
     rounds: { type: "string", default: "3" },
     gigabytes: { type: "string", default: "4" },
     dir: { type: "string", default: ".cache/bench" },
-    baseline: { type: "string", default: "2be9480d" },
-    library: { type: "boolean", default: false },
     json: { type: "boolean", default: false },
   },
 });
@@ -108,17 +99,6 @@ const COMPARISONS: Comparison[] = [
   },
 ];
 
-const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const LIBRARY_LOAD = fileURLToPath(new URL("../storage/library_load.ts", import.meta.url));
-const APPENDS = "append, sync none, 4000 in flight";
-const READS = "batch read of 4 MiB";
-
-const LIBRARY_COMPARISONS: Comparison[] = [
-  { ours: `library: ${APPENDS}`, peer: `${values.baseline}: ${APPENDS}`, reach: 1.1 },
-  { ours: `library: ${READS}`, peer: `${values.baseline}: ${READS}`, reach: 1 },
-  { ours: `library: ${APPENDS}`, peer: "walrus-rust: 10 writers, no sync", reach: 2.5 },
-];
-
 const OUR_ROWS = [
   "append-none",
   "append-each",
@@ -141,16 +121,6 @@ async function measureOurs(rates: Rates): Promise<void> {
   }
 }
 
-async function measureLibrary(
-  rates: Rates,
-  { name, source }: { name: string; source: string },
-): Promise<void> {
-  const args = ["run", "-A", "--no-config", LIBRARY_LOAD, source, values.dir];
-  const { appends, reads } = JSON.parse(await runProgram(Deno.execPath(), args));
-  note(rates, `${name}: ${APPENDS}`, appends);
-  note(rates, `${name}: ${READS}`, reads);
-}
-
 /** Sustained rows are compared with fio, which counts bytes. */
 function rateOf({ row, entries, payloadBytes, seconds }: Measured): number {
   return (row.startsWith("sustained") ? payloadBytes : entries) / seconds;
@@ -159,8 +129,7 @@ function rateOf({ row, entries, payloadBytes, seconds }: Measured): number {
 async function measurePeers(rates: Rates, peers: readonly BuiltPeer[]): Promise<void> {
   for (const [name, title, work] of PEER_WORKS) {
     const peer = peers.find((built) => built.name === name);
-    const isCompared = comparisons().some((row) => row.peer === `${name}: ${title}`);
-    if (peer?.ok !== true || !isCompared) continue;
+    if (peer?.ok !== true) continue;
     const secondsMax = Number(values.seconds);
     const result = await runPeer(peer, { ...work, directory: values.dir, secondsMax });
     note(rates, `${name}: ${title}`, result.entries / result.seconds);
@@ -172,6 +141,7 @@ async function measureFio(rates: Rates): Promise<void> {
   for (const mode of ["buffered, one sync", "direct"] as const) {
     const result = await runFio({ directory: values.dir, sizeBytes, mode });
     if (result.ok) note(rates, `fio: ${mode}`, result.bytesPerSecond);
+    else print(`fio, ${mode}: skipped: ${result.reason}`);
   }
 }
 
@@ -180,11 +150,9 @@ function note(rates: Rates, name: string, rate: number): void {
 }
 
 function comparisons(): Comparison[] {
-  if (values.library) return LIBRARY_COMPARISONS;
   const sustained = (size: string) =>
     `sustained ${values.gigabytes} GB, sync each, 4000 in flight, ${size} B`;
   return [
-    ...LIBRARY_COMPARISONS,
     ...COMPARISONS,
     { ours: sustained("500–1024"), peer: "fio: buffered, one sync", reach: 1.2 },
     { ours: sustained("8192"), peer: "fio: direct", reach: 0.6 },
@@ -193,19 +161,13 @@ function comparisons(): Comparison[] {
 
 async function compareAll(): Promise<void> {
   await Deno.mkdir(values.dir, { recursive: true });
-  const peers = values.library ? [await buildPeer("walrus-rust")] : await buildPeers();
+  const peers = await buildPeers();
   for (const peer of peers) if (!peer.ok) print(`${peer.name}: skipped: ${peer.reason}`);
-  const versions = [
-    { name: "library", source: ROOT },
-    { name: values.baseline, source: await findSource(values.baseline) },
-  ];
   const rates: Rates = new Map();
   for (let round = 0; round < Number(values.rounds); round++) {
-    // Alternate the order, because a run may pay for the files that the previous one deleted.
-    for (const version of versions.reverse()) await measureLibrary(rates, version);
-    if (!values.library) await measureOurs(rates);
+    await measureOurs(rates);
     await measurePeers(rates, peers);
-    if (!values.library) await measureFio(rates);
+    await measureFio(rates);
   }
   const rows = comparisons().map(({ ours, peer, reach }) => {
     const [our, their] = [rates.get(ours) ?? NaN, rates.get(peer) ?? NaN];
