@@ -659,8 +659,8 @@ export class Walrus implements AsyncDisposable {
   async sync(): Promise<void> {
     this.#assertOpen();
     const sync = () => Promise.all(this.#store.list().map((log) => log.sync()));
-    // An earlier append may be held already, or only when its commit fails. It then misses the first
-    // sync, even if it is back in the store when that sync ends.
+    // An earlier append may be held already, or only when its commit fails. It then misses the
+    // first sync, even if it is back in the store when that sync ends.
     const { retries } = this.#appends;
     const wasHeld = () => this.#appends.retrying !== null || this.#appends.retries > retries;
     await sync().catch((error) => {
