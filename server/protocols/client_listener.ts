@@ -16,6 +16,7 @@ import {
   networkOf,
   PendingConnections,
   type Timer,
+  untilAborted,
 } from "../../world/mod.ts";
 import type { Access } from "../auth/mod.ts";
 import {
@@ -367,7 +368,7 @@ export class ClientListener {
         connections: this.#connectionsMax,
       });
       this.#rejected.add(connection);
-      connection.closed.addEventListener("abort", () => this.#rejected.delete(connection));
+      guard.detach(untilAborted([connection.closed]).then(() => this.#rejected.delete(connection)));
       return session.end(wireMessage(new UnavailableError(reason)));
     }
     const ended = session.run().finally(() => {
