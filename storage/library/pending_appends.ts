@@ -48,6 +48,8 @@ export class PendingAppends {
   /** The held appends that the store has not seen yet. */
   readonly #queued: Append[] = [];
   #retrying: Promise<void> | null = null;
+  /** Whether an append has started since the last call of {@link #isTurnOver}. */
+  #hasAppended = false;
   #retries = 0;
 
   constructor(options: PendingAppendsOptions) {
@@ -85,8 +87,7 @@ export class PendingAppends {
     if (this.#deferred.length === 0) {
       const { clock, pipelinedBytesMin } = this.#options;
       if (this.#pendingBytes >= pipelinedBytesMin) clock.soon(this.#resolveHalf);
-      // A commit without a sync ends in a microtask, so a loop of appends would block all timers.
-      else if (clock.scheduler.isTurnOver) clock.soon(() => this.flush());
+      else if (this.#isTurnOver()) clock.soon(() => this.flush());
       else return this.#resolve(append);
     }
     this.#deferred.push(append);
@@ -123,6 +124,18 @@ export class PendingAppends {
   #start(append: PendingAppend, batch: RecordBatch): void {
     append.topic.appendFor(append, batch);
     this.#pendingBytes += append.lengthBytes;
+    this.#hasAppended = true;
+  }
+
+  /**
+   * Whether committed appends must wait for the event loop's next turn. A commit without a sync
+   * ends in a microtask, so a loop of appends would otherwise block all timers. This reads the
+   * clock only for the first append of a commit, since no caller runs before the last one.
+   */
+  #isTurnOver(): boolean {
+    if (!this.#hasAppended) return false;
+    this.#hasAppended = false;
+    return this.#options.clock.scheduler.isTurnOver;
   }
 
   readonly #resolveHalf = (): void => {

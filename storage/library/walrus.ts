@@ -172,7 +172,7 @@ export class Walrus implements AsyncDisposable {
       directory: namespace === undefined ? dataDir : `${dataDir}/${directoryNameOf(namespace)}`,
       disableNativeIo: disableUring,
       prefersPageCache,
-      mayBlock: true,
+      mayBlock: (options.fsync ?? "each") !== "each",
     });
     const clock = new RealClock();
     const logger = new LineLogger({ threshold: "warn", sink: log, clock });
