@@ -6,8 +6,9 @@
  * Ten writers append entries of 500 to 1,024 bytes, each to its own topic and one at a time. Our
  * library also runs with one writer, as in a plain loop, and with 4,000, as in a server.
  *
- * `--seconds` is a whole number. `--other` adds rows for the library of a commit or source directory, and for our plain-files
- * backend. `--record` writes the tables to the performance page, without those rows.
+ * `--seconds` is a whole number. `--other` adds rows for the library of a commit or source
+ * directory, and for our plain-files backend. `--record` writes the tables to the performance page,
+ * without those rows.
  *
  * @module
  */
@@ -38,6 +39,8 @@ type Sync = LibraryTurn["sync"];
 
 /** A row of both tables. */
 interface Engine {
+  /** What a peer reports, once it has run. */
+  version?: string;
   readonly name: string;
   readonly writers: number;
   /** The appends per second that the original's README reports. */
@@ -55,9 +58,6 @@ const PEER_WRITERS = 10;
 const LIBRARY_WRITERS = [1, PEER_WRITERS, 4000];
 /** A turn ends after a million entries, about 750 MB, or after `--seconds`. */
 const WORK = { count: 1_000_000, secondsMax: Number(values.seconds), directory: values.dir };
-
-/** The versions that the peers report, by name. */
-const peerVersions = new Map<string, string>();
 
 function library(name: string, options: Pick<LibraryTurn, "source" | "disableUring">) {
   return (writers: number): Engine => ({
@@ -87,7 +87,7 @@ async function peer(
     rates: { none: [], each: [] },
     async measure(sync) {
       const result = await runPeer(built, { ...WORK, threads: PEER_WRITERS, sync });
-      peerVersions.set(id, `${id} ${result.version}`);
+      this.version = `${id} ${result.version}`;
       return result.entries / result.seconds;
     },
   };
@@ -142,6 +142,8 @@ for (const sync of SYNCS) {
 }
 if (values.record) {
   const timing = `${values.rounds} rounds of up to ${values.seconds} s`;
-  const conditions = [...peerVersions.values(), build, timing].join(", ");
+  const conditions = [...recorded.flatMap(({ version }) => version ?? []), build, timing].join(
+    ", ",
+  );
   publishOriginalTables(SYNCS.map((sync) => tableOf(recorded, sync)), conditions);
 }

@@ -200,7 +200,10 @@ export function queryOf(request: HonoRequest, schema?: z.ZodObject): unknown {
     else if (query[name]!.length === 1) query[name] = query[name]![0]!;
   }
   if (unknown.length === 0) return schema && validate(schema, query);
-  const hint = schema ? `use ${Object.keys(shape).join(", ")}` : "this route takes no parameters";
+  const known = Object.keys(shape).join(", ");
+  // `encoding` only says how to read the path, so it is no alternative to another parameter.
+  const none = `this route takes no parameters${known && ` except ${known}`}`;
+  const hint = known === "" || known === "encoding" ? none : `use ${known}`;
   throw invalidRequest(`unknown query parameter ${unknown.join(", ")}: ${hint}`);
 }
 
