@@ -85,7 +85,7 @@ async function peer(
     ...row,
     writers: PEER_WRITERS,
     rates: { none: [], each: [] },
-    async measure(sync) {
+    async measure(this: Engine, sync: Sync) {
       const result = await runPeer(built, { ...WORK, threads: PEER_WRITERS, sync });
       this.version = `${id} ${result.version}`;
       return result.entries / result.seconds;
