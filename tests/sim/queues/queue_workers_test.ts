@@ -350,13 +350,15 @@ Deno.test("A late result either counts or is reported as lost", async () => {
 Deno.test("A worker reports failed handlers, and stops gracefully if a node rejects a result", async () => {
   const { finish, numbers, pause, put, run, startProcess } = await workerCluster("refused");
   await run(put(4));
-  const { client } = await run(startProcess());
+  const { client, traffic } = await run(startProcess());
+  // The client itself sends no delay that a node rejects.
+  traffic.garble = (request) => request.replace('"delayMs":10', '"delayMs":-1');
   const outcomes: string[] = [];
   const queue = client.queue("mails", "senders", {
     onError: (error) => outcomes.push((error as JobError).outcome),
   });
   const working = queue.each(async (job) => {
-    if (numberOf(job) === 0) await job.release({ delayMs: -1 });
+    if (numberOf(job) === 0) await job.release({ delayMs: 10 });
     await pause(100);
     if (numberOf(job) === 1) throw new Error("no such address");
     if (numberOf(job) === 2) await job.reject();

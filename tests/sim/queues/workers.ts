@@ -24,6 +24,8 @@ export interface Traffic {
   requests: string[];
   /** The next matching request is dropped, and its connection breaks. */
   toLose?: string;
+  /** Changes each request before it is sent. It must keep the length of the body. */
+  garble?: (request: string) => string;
 }
 
 /** A worker process with a client, on its own machine. */
@@ -77,6 +79,7 @@ export async function workerCluster(
           const write = connection.write.bind(connection);
           traffic.connections++;
           connection.write = (bytes) => {
+            if (traffic.garble) bytes = Buffer.from(traffic.garble(Buffer.from(bytes).toString()));
             const text = new TextDecoder().decode(bytes.subarray(0, 200));
             const [, request] = /^POST \S*\/(\S+) HTTP/.exec(text) ?? [];
             if (request !== undefined) traffic.requests.push(request);
