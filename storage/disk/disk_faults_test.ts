@@ -534,9 +534,6 @@ testBackends(
           for (const { reason } of await Promise.allSettled(calls)) errors.add(reason?.name);
         }
         for (const fd of open) fs.closeSync(fd);
-        for (let tries = 0; tries < 100 && await append(1).then(() => false, () => true); tries++) {
-          await new Promise((resolve) => setTimeout(resolve, 100));
-        }
         await append(3, 900_000);
         await log.close();
         log = await Walrus.open(options);
