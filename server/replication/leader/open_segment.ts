@@ -87,7 +87,7 @@ export class OpenSegment {
       nodes: this.#info.replicas.filter((id) => id !== context.nodeId),
       target: this.#target,
       writer: this.writer,
-      onCommitUnpropagated: () => opened.onBusy(this),
+      onBusy: () => opened.onBusy(this),
     });
   }
 
@@ -273,9 +273,17 @@ export class OpenSegment {
     this.#batches?.check();
     if (this.writer.isAbandoned && !this.#hasSealStarted()) {
       requestRecovery(this.#context, this.#target);
-    } // A follower that may have lost records rejects the rest of this segment, but can follow the next segment.
-    else if (this.writer.isFull || this.#streams.isRejected) this.seal();
+    } else if (this.writer.isFull) this.seal();
     else this.loadFirstUnstableOffset();
+  }
+
+  /**
+   * Whether a follower has rejected the segment, and no seal has started yet. A follower that may
+   * have lost records rejects the rest of this segment, but can follow the next one. ⛔ Seal soon.
+   * That follower may not count in a recovery, so the partition may not survive this node's failure.
+   */
+  get needsNewSegment(): boolean {
+    return this.#streams.isRejected && !this.isSealingLocally && !this.#isEnded;
   }
 
   /**

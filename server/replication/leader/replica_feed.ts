@@ -67,7 +67,7 @@ export class ReplicaStreams {
   /** Starts a stream to each of the `nodes`. */
   start(
     { clock, limits, link, random, turn, windowOf }: SegmentContext,
-    { nodes, ...segment }: Pick<FeedDeps, "onCommitUnpropagated" | "target" | "writer"> & {
+    { nodes, ...segment }: Pick<FeedDeps, "onBusy" | "target" | "writer"> & {
       nodes: readonly number[];
     },
   ): void {
@@ -144,8 +144,11 @@ export interface FeedDeps {
   window: StreamWindow;
   /** Overrides {@link MESSAGE_BYTES} in tests. */
   messageBytes?: number | undefined;
-  /** Called when a stream starts, because the follower may not have the current high watermark. */
-  onCommitUnpropagated?: () => void;
+  /**
+   * Called when the segment needs maintenance: a stream has started, so the follower may lack the
+   * current high watermark, or the follower has rejected the segment.
+   */
+  onBusy?: () => void;
 }
 
 /**
@@ -217,7 +220,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#restartStream();
   }
 
-  /** Whether the follower's last response rejected this segment. */
+  /** Whether the follower has rejected this segment. A rejection is final. */
   get isRejected(): boolean {
     return this.#isRejected;
   }
@@ -322,7 +325,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     try {
       const extent = await this.#deps.link.probe(this.#deps.node, this.#deps.target);
       if (this.#isStopped) return;
-      this.#isRejected = extent === "rejected";
+      if (extent === "rejected") this.#onRejected();
       if (typeof extent !== "string") {
         this.#begin(extent);
         this.#deps.writer.acknowledge(this.#deps.node, extent.durable);
@@ -332,6 +335,11 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
       // There was no connection, or the response was lost. Probe again after the backoff.
     }
     this.#retryAfterBackoff();
+  }
+
+  #onRejected(): void {
+    this.#isRejected = true;
+    this.#deps.onBusy?.();
   }
 
   #retryAfterBackoff(): void {
@@ -355,7 +363,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
     this.#inFlightBytes = 0;
     this.#sentCommitted = 0;
     this.#isStreaming = true;
-    this.#deps.onCommitUnpropagated?.();
+    this.#deps.onBusy?.();
   }
 
   /** Restarts the stream after a backoff, because the follower may have missed records. */
@@ -479,7 +487,7 @@ export class ReplicaFeed implements TurnTask, WaitingStream {
    * missed its records.
    */
   #hasMissedRecords(response: ReplicateResponse, end: number): boolean {
-    this.#isRejected ||= response === "rejected";
+    if (response === "rejected") this.#onRejected();
     if (typeof response === "string") return true;
     this.#deps.writer.acknowledge(this.#deps.node, response.durable);
     if (response.durable > this.#lastDurable) this.#isStuck = false;

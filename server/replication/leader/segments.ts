@@ -80,10 +80,10 @@ const MAINTAINED_MAX = 1024;
  */
 const OPEN_COST_MS = 1 / 16;
 /**
- * Maximum number of segments that the periodic check or a shutdown seals at once. Segments that
- * wait for their turn keep accepting appends. A joining node can trigger thousands of seals.
- * Without a limit, they would block the event loop, because Raft applies all seals of one commit in
- * one turn.
+ * Maximum number of segments that the periodic check, maintenance or a shutdown seals at once.
+ * Segments that wait for their turn keep accepting appends. A joining node can trigger thousands of
+ * seals. Without a limit, they would block the event loop, because Raft applies all seals of one
+ * commit in one turn.
  */
 const SEAL_BATCH_SIZE = 128;
 /**
@@ -683,10 +683,13 @@ export class Segments {
       this.#timer = null;
       const nowMs = this.#context.clock.nowMs();
       const checked: OpenSegment[] = [];
+      let sealCount = 0;
       for (const segment of this.#busy) {
         if (checked.length === MAINTAINED_MAX) break;
         checked.push(segment);
-        if (segment.hasEnded || segment.maintain(nowMs)) this.#busy.delete(segment);
+        if (segment.needsNewSegment && sealCount++ < SEAL_BATCH_SIZE) segment.seal();
+        const isIdle = segment.hasEnded || segment.maintain(nowMs);
+        if (isIdle && !segment.needsNewSegment) this.#busy.delete(segment);
         if (!segment.isCommitPropagated) this.#toPropagate.add(segment);
       }
       this.#propagateCommits();

@@ -184,7 +184,7 @@ async function sealLongest(
   if (decision === null) {
     throw new UnavailableError(
       `failed to recover segment ${target.segment} of ${target.partition}: ` +
-        `only ${responses.length} of ${replicas.length} replicas responded`,
+        describeMissingQuorum(responses, replicas),
     );
   }
   assert(
@@ -234,6 +234,20 @@ async function sealLongest(
     if (!isCorrupt || !decision.mayHaveLost) throw error;
   }
   await seal(deps, target, decision);
+}
+
+/** Names each replica that doesn't count toward the recovery's quorum, and why. */
+function describeMissingQuorum(
+  responses: readonly NodeFenceResponse[],
+  replicas: readonly number[],
+): string {
+  const reasons = replicas.flatMap((id) => {
+    const response = responses.find(({ node }) => node === id);
+    if (response === undefined) return [`node ${id} did not respond`];
+    return response.isCertain ? [] : [`node ${id} may have lost acknowledged writes`];
+  });
+  return `it needs ${neededResponses(replicas.length)} of its ${replicas.length} replicas, ` +
+    `but ${reasons.join(", and ")}`;
 }
 
 /**

@@ -173,7 +173,10 @@ Deno.test("recoverSegment() doesn't seal until enough replicas respond", async (
         : Promise.reject(new Error("it is dead")),
     complete: () => Promise.resolve(),
   };
-  await assert.rejects(recoveryOf(metadata, link, clock), /1 of 3 replicas responded/);
+  await assert.rejects(
+    recoveryOf(metadata, link, clock),
+    /needs 2 of its 3 replicas, but node 1 did not respond, and node 2 did not respond$/,
+  );
   assert.equal(state.partitions.get("t")!.segments.length, 1);
   isBack = true;
   await recoveryOf(metadata, link, clock);
@@ -507,7 +510,10 @@ Deno.test("recoverSegment() counts an unproven replica after the wait, but never
     isOnlyUnproven: (node) => Promise.resolve(node === 2 || !isDamaged),
     complete: () => Promise.resolve(),
   };
-  await assert.rejects(recoveryOf(metadata, link, clock), /2 of 3 replicas responded/);
+  await assert.rejects(
+    recoveryOf(metadata, link, clock),
+    /but node 1 did not respond, and node 3 may have lost acknowledged writes$/,
+  );
   isDamaged = false;
   await recoveryOf(metadata, link, clock);
   const { count, isPresumed, mayHaveLost } = decodeSnapshot(encodeSnapshot(state)).partitions.get(

@@ -145,6 +145,27 @@ Deno.test("A follower that lost acknowledged messages of an idle partition gets 
   cluster.finish();
 });
 
+for (const isBusy of [true, false]) {
+  Deno.test(`${isBusy ? "A busy" : "An idle"} partition survives its leader's failure soon after a follower has lost writes`, async () => {
+    // The periodic check must not be what replaces the segment.
+    const cluster = await setUp("rejection", { durability: "none", monitorCheckMs: 600_000 });
+    const { clock, follower, machines } = cluster;
+    const rejected = openSegmentOf(cluster.partition()).number;
+    follower.crash("lost");
+    follower.start();
+    await clock.runUntil(() => follower.node !== null, UNTIL);
+    if (isBusy) await cluster.write(10);
+    await clock.runFor(3000);
+    const { leader, number } = openSegmentOf(cluster.partition());
+    assert.equal(number, rejected + 1);
+    machines[leader - 1]!.kill();
+    await clock.runFor(3000);
+    const ask = await cluster.connect(machines[leader % 3]!.host);
+    assert.equal(await ask("PUT t x"), "OK");
+    cluster.finish();
+  });
+}
+
 for (const isLeaderBack of [true, false]) {
   Deno.test(`Nodes become ready after all were killed, ${isLeaderBack ? "with" : "without"} the old leader`, async () => {
     const cluster = await setUp("all");
