@@ -16,6 +16,7 @@ import {
   startedCluster,
   STEP_MS_MAX,
 } from "../directed_cluster.ts";
+import type { Shape } from "../shape.ts";
 
 /** Sentinel for a group without a committed offset. */
 const NONE = -1;
@@ -70,8 +71,10 @@ Deno.test("Committed offsets are identical on all nodes, survive a failover, and
 });
 
 /** A cluster with 100 messages in `t`. */
-async function withMessages(name: string) {
-  const cluster = await startedCluster(name, { shape: { monitorCheckMs: 500, keyBytes: 1e6 } });
+async function withMessages(name: string, shape: Partial<Shape> = {}) {
+  const cluster = await startedCluster(name, {
+    shape: { monitorCheckMs: 500, keyBytes: 1e6, ...shape },
+  });
   const { ask, clock, machines } = cluster;
   const fill = async () => {
     assert.equal(await ask("REGISTER t"), "OK");
@@ -212,6 +215,33 @@ Deno.test("Committed offsets are identical on all nodes after a reported data lo
   for (let run = 0; run < 4; run++) lost.push(await loseMoves(`cursors after loss ${run}`));
   // A power loss loses nothing if the disks have just flushed all writes.
   assert.ok(lost.some((count) => count > 0), "something must have been lost");
+});
+
+Deno.test("A node reloads the offsets topic once after a data loss, not after each compaction", async () => {
+  const cluster = await withMessages("old loss", { durability: "none" });
+  const { clock, connectKafka, machines, topic } = cluster;
+  await commit(cluster.kafka, "billing", 0);
+  // Compaction merges the marked segment only if it has a record.
+  const logs = machines.flatMap(({ node }) => node!.inspect().store.list());
+  await clock.settle(Promise.all(logs.map((log) => log.sync())));
+  for (const machine of machines) machine.crash("lost");
+  for (const machine of machines) machine.start();
+  await clock.runFor(10_000);
+  assert.ok(topic().segments.some(({ mayHaveLost }) => mayHaveLost));
+  const kafka = await connectKafka();
+  const readVersions = async () => {
+    for (const { host } of machines) await (await connectKafka(host)).committed("billing", "t");
+    return machines.map(({ node }) =>
+      (node!.broker as ClusterBroker).committedOffsets.table.version
+    );
+  };
+  const versions = await readVersions();
+  const { baseOffset } = topic().segments.at(-1)!;
+  for (let i = 1; i <= 2 * ENTRIES_PER_SEGMENT; i++) await commit(kafka, "billing", i);
+  const isMerged = () => topic().segments[1]!.baseOffset > baseOffset;
+  await clock.runUntil(isMerged, { maxMs: STEP_MS_MAX });
+  assert.deepEqual(await readVersions(), versions);
+  cluster.finish();
 });
 
 /** Cuts the power of all replicas of the offsets topic. Returns the number of lost commits. */

@@ -15,7 +15,6 @@ import {
   endOfEarlierEpoch,
   leaderEpochOf,
   logStartOffsetOf,
-  mayReuseOffsets,
   openSegmentOf,
   type PartitionInfo,
   segmentAt,
@@ -304,13 +303,12 @@ export class CommittedOffsets {
   async #findEnd(): Promise<number> {
     const end = await findHighWatermark(this.#routes, INTERNAL_OFFSETS_TOPIC)
       .catch(fallbackOn("unknownTopic", 0)); // no offset was committed yet
-    const segments = this.#topic?.segments ?? [];
-    // Clear the table if the topic has lost data since the last check, because the table may hold
-    // the lost records. To date the loss, use the number of the segment after it. The affected
-    // segment's own number is unreliable: a merge with earlier segments by compaction lowers it.
-    const afterLoss = segments[segments.findLastIndex(mayReuseOffsets) + 1];
-    if (afterLoss !== segments[0] && afterLoss!.number > this.table.checkedSegment) this.#clear();
-    this.table.checkedSegment = segments.at(-1)?.number ?? 0;
+    // Each possible loss starts a leader epoch, which is the number of the segment after the loss.
+    // ⛔ Don't date the loss by the marked segment or its successor. Compaction keeps merging newer
+    // segments into the marked one, so the loss would look new after each compaction.
+    const segmentAfterLoss = this.#topic?.epochStarts?.at(-1)?.leaderEpoch ?? 0;
+    if (segmentAfterLoss > this.table.checkedSegment) this.#clear();
+    this.table.checkedSegment = this.#topic?.segments.at(-1)?.number ?? 0;
     return end;
   }
 
