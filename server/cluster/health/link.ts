@@ -27,7 +27,7 @@ export const TEST_EVERY_TICKS = { often: 3, rarely: 30 } as const;
  */
 const FAULTY_TICKS = 3;
 /** Flap damping: after this many outages, a link stays faulty until it has worked for this long. */
-const FLAPPING = { outages: 3, ticks: 30 } as const;
+export const FLAPPING = { outages: 3, ticks: 30 } as const;
 /**
  * The time limit for an *echo*, a test message that is sent to the peer and back on a new
  * connection. It is *prompt* within `share` of the failure timeout plus `roundTrips` round trips.

@@ -14,4 +14,5 @@
  */
 
 export type { Verdict } from "./health_calls.ts";
+export { FLAPPING } from "./link.ts";
 export * from "./node_health.ts";

@@ -12,6 +12,8 @@
  */
 
 import { majorityOf } from "../../../raft/mod.ts";
+import { FLAPPING } from "../../../server/cluster/health/mod.ts";
+import { DEFAULT_TIMEOUTS } from "../../../server/common/mod.ts";
 import { problemsOf } from "../../../server/reports/mod.ts";
 import { enableSlowAssertions, sleep } from "../../../world/mod.ts";
 import { ConformanceChecker } from "../../conformance/replication/checker.ts";
@@ -76,6 +78,8 @@ class ZoneOutages {
   readonly #acknowledged: { partition: string; offset: number; value: string }[] = [];
   readonly #faults: Record<string, number> = {};
   readonly #problems: string[] = [];
+  /** The zone of each outage that has only cut the network. */
+  readonly #isolatedZones: string[] = [];
   #refusal: string | null = null;
   /** The condition that the current step is waiting for. */
   #obstacle = "";
@@ -183,6 +187,7 @@ class ZoneOutages {
     if (fault === "killZone") return zone.forEach((machine) => machine.kill());
     this.#network.partition(hostsOf(zone), hostsOf(others));
     if (fault === "crashZone") zone.forEach((machine) => machine.crash());
+    else this.#isolatedZones.push(zone[0]!.location.zone!);
   }
 
   /**
@@ -192,6 +197,9 @@ class ZoneOutages {
     this.#network.healAll();
     for (const machine of this.#machines) machine.start();
     await this.#clock.runFor(RECONNECT_MS);
+    if (this.#hasFlappingLinks) {
+      await this.#clock.runFor(FLAPPING.ticks * DEFAULT_TIMEOUTS.failoverMs);
+    }
     await this.#step("the cluster heals", this.#retry(() => this.#check()));
     const { metadata, voters } = this.#raftLeader()!.inspect();
     const zoneOf = (id: number) => this.#machines[id - 1]!.location.zone;
@@ -210,6 +218,15 @@ class ZoneOutages {
         }
       }
     }
+  }
+
+  /**
+   * Whether the links between two zones were cut three times, and neither end has restarted. Such a
+   * link counts as faulty until it has worked for 30 s (docs/internals/impaired-nodes.md).
+   */
+  get #hasFlappingLinks(): boolean {
+    const zones = this.#isolatedZones;
+    return zones.length >= FLAPPING.outages && new Set(zones).size < ZONES.length;
   }
 
   /** Throws the first problem that `check` reports at the Raft leader. */
