@@ -1,6 +1,6 @@
 /**
  * Runs ordinary accidents on the working tree, and prints their cost. With `--compare`, it also
- * runs them on the last release, in turns. Needs root.
+ * runs them on the last release, in alternating order. Needs root.
  *
  * `deno run -A tests/soak/accidents/main.ts [--compare] [--keep] [ACCIDENT…]`
  *
@@ -52,9 +52,11 @@ async function main(): Promise<number> {
     }
     subjects.push(await startSubject(executable, { findings, stack }));
     for (const accident of positionals.length > 0 ? positionals : all) {
-      const costs: Cost[] = [];
-      for (const subject of subjects) costs.push(await measure(accident, subject));
-      rows.push({ accident, costs });
+      // The second release may suffer from the aftermath of the first, so the order alternates.
+      const order = rows.length % 2 === 0 ? subjects : subjects.toReversed();
+      const costs = new Map<Subject, Cost>();
+      for (const subject of order) costs.set(subject, await measure(accident, subject));
+      rows.push({ accident, costs: subjects.map((subject) => costs.get(subject)!) });
     }
     for (const { load, site } of subjects) await load.finish(site);
   });
