@@ -7,7 +7,10 @@
 /** The newest metadata version that this build supports. It reads all earlier ones. */
 export const METADATA_FORMAT = 6;
 
-/** The oldest metadata version that this build runs and writes: that of the last release. */
+/**
+ * The oldest metadata version that this build runs and writes: that of the previous feature
+ * release.
+ */
 export const METADATA_FORMAT_MIN = 5;
 
 /** The release that introduced each metadata version, from 1 to {@link METADATA_FORMAT_MIN}. */

@@ -1,11 +1,11 @@
-// UP5 on real nodes. The last release restores a frozen backup, whose metadata version this build
+// UP5 on real nodes. The oldest release restores a frozen backup, whose metadata version this build
 // only reads.
 import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { METADATA_FORMAT_MIN } from "../../server/common/metadata_version.ts";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { DirectoryStore } from "../../world/real/directory_store.ts";
-import { exportLastRelease, testWithLastRelease, WORKING_TREE } from "../compatibility/builds.ts";
+import { exportOldestRelease, testWithLastRelease, WORKING_TREE } from "../compatibility/builds.ts";
 import { frozenVersions, readFrozen } from "../compatibility/releases.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { killAll, READY_TIMEOUT_MS, stepsOf, until, walrus, withCluster } from "./mod.ts";
@@ -81,7 +81,7 @@ testWithLastRelease(
   (t) =>
     inFolder(async (folder) => {
       const step = stepsOf(t);
-      const release = exportLastRelease();
+      const release = exportOldestRelease();
       const script = `${release}/main.ts`;
       const dataDir = await restoreFrozen(folder, script);
       await withCluster({}, async (running) => {
@@ -104,7 +104,7 @@ testWithLastRelease(
           assert.match(running.logOf(1).join("\n"), new RegExp(`the cluster ${REFUSAL.source}`));
           await assertServes(first);
         });
-        await step("the last release finalizes, admits that node, and is upgraded", async () => {
+        await step("the oldest release finalizes, admits that node, and is upgraded", async () => {
           assert.match(await cli(first, "upgrade finalize --yes"), /finalized the upgrade/);
           for (const node of nodes.toReversed()) await run(node, WORKING_TREE);
         });
@@ -120,13 +120,13 @@ testWithLastRelease(
 );
 
 testWithLastRelease(
-  "The last release runs a cluster that this build restored from an expired version",
+  "The oldest release runs a cluster that this build restored from an expired version",
   () =>
     inFolder(async (folder) => {
       const dataDir = await restoreFrozen(folder, `${WORKING_TREE}/main.ts`);
       const options = {
         nodes: 1,
-        script: `${exportLastRelease()}/main.ts`,
+        script: `${exportOldestRelease()}/main.ts`,
         dataDirOf: () => dataDir,
       };
       await withCluster({}, ({ nodes }) => assertServes(nodes[0]!), options);

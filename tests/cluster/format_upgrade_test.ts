@@ -5,10 +5,12 @@ import { WalrusClient } from "../../client/mod.ts";
 import type { LocalNode } from "../../tools/local/mod.ts";
 import {
   exportLastRelease,
+  exportOldestRelease,
   testWithLastRelease,
   WORKING_TREE,
   writeNextBuild,
 } from "../compatibility/builds.ts";
+import { METADATA_FORMAT } from "../../server/common/metadata_version.ts";
 import { NEXT_FORMAT } from "../compatibility/next_build.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
@@ -38,6 +40,12 @@ const LABEL = { label: "new" };
 
 function cli(node: LocalNode, command: string): Promise<CommandResult> {
   return walrus(["cli", "--addr", node.clientAddress, ...command.split(" ")]);
+}
+
+const RELEASES = { last: exportLastRelease, oldest: exportOldestRelease };
+
+async function metadataFormatOf(root: string): Promise<number> {
+  return (await import(`file://${root}/server/common/metadata_version.ts`)).METADATA_FORMAT;
 }
 
 const finalize = (node: LocalNode) => cli(node, "upgrade finalize --yes");
@@ -158,34 +166,39 @@ Deno.test("A cluster under load is upgraded, rolled back, upgraded again and fin
   });
 });
 
-testWithLastRelease(
-  "The last release is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup",
-  async () => {
-    const release = exportLastRelease();
-    await withClusterOf(
-      release,
-      (running) =>
-        underLoad({ ...running, clientRoot: release }, async (load) => {
-          await restore(await backUp(running, load), { root: WORKING_TREE });
-          for (const root of [WORKING_TREE, release, WORKING_TREE]) {
-            for (const node of running.nodes) {
-              await load.roll(root, [node]);
-              // The operator upgrades the CLI last.
-              const args = ["cli", "--addr", node.clientAddress, "check", "--within", "120s"];
-              const { code, error, out } = await walrus(args, {}, { script: `${release}/main.ts` });
-              assert.equal(code, 0, out + error);
+for (const [name, exportRelease] of Object.entries(RELEASES)) {
+  testWithLastRelease(
+    `The ${name} release is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup`,
+    async () => {
+      const release = exportRelease();
+      const isSameFormat = await metadataFormatOf(release) === METADATA_FORMAT;
+      await withClusterOf(
+        release,
+        (running) =>
+          underLoad({ ...running, clientRoot: release }, async (load) => {
+            await restore(await backUp(running, load), { root: WORKING_TREE });
+            for (const root of [WORKING_TREE, release, WORKING_TREE]) {
+              for (const node of running.nodes) {
+                await load.roll(root, [node]);
+                // The operator upgrades the CLI last.
+                const args = ["cli", "--addr", node.clientAddress, "check", "--within", "120s"];
+                const { code, error, out } = await walrus(args, {}, {
+                  script: `${release}/main.ts`,
+                });
+                assert.equal(code, 0, out + error);
+              }
             }
-          }
-          await restore(await backUp(running, load), { root: release });
-          assertResult(await finalize(running.nodes[0]!), {
-            code: 0,
-            text: /finalized the upgrade/,
-          });
-          await load.roll(WORKING_TREE);
-        }),
-    );
-  },
-);
+            await restore(await backUp(running, load), { root: release });
+            assertResult(await finalize(running.nodes[0]!), {
+              code: 0,
+              text: isSameFormat ? /nothing to finalize/ : /finalized the upgrade/,
+            });
+            await load.roll(WORKING_TREE);
+          }),
+      );
+    },
+  );
+}
 
 Deno.test("A new cluster starts with the newest metadata version", async () => {
   await withClusterOf(writeNextBuild(), async (running) => {

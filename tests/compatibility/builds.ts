@@ -1,5 +1,5 @@
 /**
- * The source trees that upgrade tests run: the last release, the working tree, and the next build.
+ * The source trees that upgrade tests run: earlier releases, the working tree, and the next build.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { existsSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { copySource, PROGRAM_PATHS } from "../helpers/source_copy.ts";
 import { skippable } from "../helpers/world/skippable.ts";
-import LAST_RELEASE from "./last_release.json" with { type: "json" };
+import RELEASES from "./last_release.json" with { type: "json" };
 import { NEXT_BUILD_EDITS } from "./next_build.ts";
 
 /** The root of the working tree. */
@@ -17,48 +17,74 @@ export const WORKING_TREE: string = resolve(import.meta.dirname!, "../..");
 /** The paths are stable, because Deno caches compiled modules by their path. */
 const BUILDS = `${WORKING_TREE}/.cache/builds`;
 
-/** Names a source tree of the last release, for a copy of the repository without its history. */
+/**
+ * Names the source trees of the releases, separated by colons, for a copy of the repository without
+ * its history.
+ */
 export const PATH_VARIABLE = "WALRUS_TEST_LAST_RELEASE";
-const EXPORTED = `${BUILDS}/${LAST_RELEASE.commit}`;
 /** In a CI container, another user owns the checkout. */
 const GIT = ["git", "-c", `safe.directory=${WORKING_TREE}`];
 
-/**
- * Returns a skip reason if the last release is unavailable, or else `null`. The gate fails a test
- * that skips with it.
- */
-export function whyNoLastRelease(): string | null {
-  if (Deno.env.get(PATH_VARIABLE) || existsSync(EXPORTED)) return null;
-  try {
-    run([...GIT, "cat-file", "-e", LAST_RELEASE.commit]);
-    return null;
-  } catch {
-    return `git lacks release ${LAST_RELEASE.version}: set ${PATH_VARIABLE} to the path of its source, ` +
-      "or run git fetch --unshallow";
-  }
+/** An entry of `last_release.json`. */
+interface Release {
+  readonly version: string;
+  readonly commit: string;
 }
 
-/** Registers a test that needs {@link exportLastRelease}. */
+/**
+ * Returns a skip reason if a release is unavailable, or else `null`. The gate fails a test that
+ * skips with it.
+ */
+export function whyNoLastRelease(): string | null {
+  const missing = Object.values(RELEASES).find((release) => !isAvailable(release));
+  if (missing === undefined) return null;
+  return `git lacks release ${missing.version}: add the path of its source to ${PATH_VARIABLE}, ` +
+    "or run git fetch --unshallow";
+}
+
+/** Registers a test that needs {@link exportLastRelease} or {@link exportOldestRelease}. */
 export function testWithLastRelease(name: string, fn: Deno.TestDefinition["fn"]): void {
   Deno.test({ ...skippable(name, whyNoLastRelease()), fn });
 }
 
-/** Returns the root of the release in `last_release.json`. @throws {Error} if it is unavailable. */
+/** Returns the root of the last release. @throws {Error} if it is unavailable. */
 export function exportLastRelease(): string {
-  const path = Deno.env.get(PATH_VARIABLE);
-  if (!path) return exportCommit();
-  const root = resolve(path);
-  const config = `${root}/deno.json`;
-  const version = existsSync(config) && JSON.parse(Deno.readTextFileSync(config)).version;
-  if (version === LAST_RELEASE.version && root !== WORKING_TREE) return root;
-  throw new Error(
-    `${PATH_VARIABLE} is ${path}. Set it to the source of release ${LAST_RELEASE.version}.`,
-  );
+  return givenRootOf(RELEASES.last) ?? exportCommit(RELEASES.last);
 }
 
-function exportCommit(): string {
-  const { commit, version } = LAST_RELEASE;
-  const root = EXPORTED;
+/**
+ * Returns the root of the oldest release that this build can upgrade, the one that introduced
+ * `METADATA_FORMAT_MIN`. For a feature release, that is the last release. For a patch release such
+ * as 0.6.1, it is 0.5.0.
+ *
+ * @throws {Error} if it is unavailable.
+ */
+export function exportOldestRelease(): string {
+  return givenRootOf(RELEASES.oldest) ?? exportCommit(RELEASES.oldest);
+}
+
+function isAvailable(release: Release): boolean {
+  if (givenRootOf(release) !== undefined || existsSync(`${BUILDS}/${release.commit}`)) return true;
+  try {
+    run([...GIT, "cat-file", "-e", release.commit]);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the path in {@link PATH_VARIABLE} that has the release's source. */
+function givenRootOf({ version }: Release): string | undefined {
+  const roots = (Deno.env.get(PATH_VARIABLE) ?? "").split(":").filter((path) => path !== "");
+  return roots.map((path) => resolve(path)).find((root) => {
+    const config = `${root}/deno.json`;
+    if (root === WORKING_TREE || !existsSync(config)) return false;
+    return JSON.parse(Deno.readTextFileSync(config)).version === version;
+  });
+}
+
+function exportCommit({ commit, version }: Release): string {
+  const root = `${BUILDS}/${commit}`;
   if (existsSync(root)) return root;
   const partial = `${root}.${Deno.pid}`;
   Deno.mkdirSync(partial, { recursive: true });

@@ -48,7 +48,8 @@ export async function buildsOf(scenario: string | null | undefined): Promise<Bui
   }
 }
 
-async function loadBuild(name: string, root: string): Promise<Build> {
+/** Loads the modules of the source tree at `root`. The node reports `name` as its version. */
+export async function loadBuild(name: string, root: string): Promise<Build> {
   const load = (directory: string) => import(pathToFileURL(`${root}/${directory}/mod.ts`).href);
   const build: Build = {
     name,

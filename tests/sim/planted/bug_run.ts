@@ -5,7 +5,11 @@
  * @module
  */
 
-import { exportLastRelease, PATH_VARIABLE } from "../../compatibility/builds.ts";
+import {
+  exportLastRelease,
+  exportOldestRelease,
+  PATH_VARIABLE,
+} from "../../compatibility/builds.ts";
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
 import { breakageIn } from "./breakage.ts";
 import { PLANTED_BUGS, type PlantedBug, SEEDS_MAX } from "./bugs.ts";
@@ -253,7 +257,9 @@ async function findByTest(
   const args = ["test", "-A", "--no-check", file, "--filter", filter];
   const env: Record<string, string> = { NO_COLOR: "1" };
   // The copy has no git history.
-  if (PLANTED_BUGS[name]!.scenario === "lastRelease") env[PATH_VARIABLE] = exportLastRelease();
+  if (PLANTED_BUGS[name]!.scenario === "lastRelease") {
+    env[PATH_VARIABLE] = `${exportLastRelease()}:${exportOldestRelease()}`;
+  }
   const command = new Deno.Command(Deno.execPath(), { args, cwd: copy, env });
   const { stdout, stderr } = await command.output();
   const report = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);

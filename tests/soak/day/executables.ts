@@ -19,14 +19,11 @@ export const PROBE_EDIT: Edit = {
   to: `import "../${PROBE}";\nconst PHASES =`,
 };
 
-/**
- * Returns the executable of the last release. It always has the launcher form, because the compiled
- * form of 0.5.0 fails each `fetch` and each outgoing TLS connection.
- */
+/** Returns the executable of the last release. */
 export async function buildLastRelease(): Promise<string> {
   const root = exportLastRelease();
   if (existsSync(`${root}/dist/walrus`)) return `${root}/dist/walrus`;
-  return await compile(root, ["--form", "launcher"]);
+  return await compile(root);
 }
 
 /**
@@ -40,7 +37,7 @@ export function buildWorkingTree(folder: string, edits: readonly Edit[] = []): P
   return compile(to);
 }
 
-async function compile(root: string, flags: readonly string[] = []): Promise<string> {
-  await runProgram("env", ["-C", root, Deno.execPath(), "task", "compile", ...flags]);
+async function compile(root: string): Promise<string> {
+  await runProgram("env", ["-C", root, Deno.execPath(), "task", "compile"]);
   return `${root}/dist/walrus`;
 }
