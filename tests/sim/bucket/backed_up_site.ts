@@ -172,7 +172,7 @@ export class BackedUpSite extends Site {
 
   /** Verifies the messages of the source cluster, including the offloaded ones. */
   async checkOwnMessages(): Promise<void> {
-    await this.awaitAbandonedCalls();
+    await this.awaitOpenCalls();
     const { clock, history } = this;
     const startMs = clock.nowMs();
     const { partitions } = await observeCluster(this, history, { readsQueue: false });

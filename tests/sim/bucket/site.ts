@@ -79,7 +79,8 @@ export class Site {
    * it rejects.
    */
   onStep: StepListener = () => {};
-  readonly #givenUp: Set<() => boolean> = new Set();
+  /** For each call that has not returned: whether its node still runs. */
+  readonly #openCalls: Set<() => boolean> = new Set();
 
   constructor({ cloneOf, onLine, ...options }: SiteOptions) {
     const clock = cloneOf?.clock ?? new SimClock({ stepsMax: STEPS_MAX });
@@ -221,19 +222,19 @@ export class Site {
     const ended = made.catch((error) => {
       if (error instanceof TypeError || error.name === "AssertionError") this.fail(error.stack);
     });
-    if (await withLimit(this.clock, RESPONSE_MS_MAX, ended)) return await made;
     const isOpen = () => machine.node === node;
-    this.#givenUp.add(isOpen);
-    ended.then(() => this.#givenUp.delete(isOpen));
+    this.#openCalls.add(isOpen);
+    ended.then(() => this.#openCalls.delete(isOpen));
+    if (await withLimit(this.clock, RESPONSE_MS_MAX, ended)) return await made;
     throw new Error(`${host} doesn't response`);
   }
 
   /**
-   * Waits for all calls that their clients have abandoned. Such a call may still append, or delete
-   * a topic.
+   * Waits for all calls, including those that their clients have abandoned. Any of them may still
+   * append, or delete a topic.
    */
-  awaitAbandonedCalls(): Promise<void> {
-    return this.until("all calls end", () => !this.#givenUp.values().some((isOpen) => isOpen()));
+  awaitOpenCalls(): Promise<void> {
+    return this.until("all calls end", () => !this.#openCalls.values().some((isOpen) => isOpen()));
   }
 
   /** Retries a call until a node responds. */
