@@ -710,7 +710,10 @@ export class ConsumerGroup implements Group {
     member.isRevoking = toRevoke.some((partition) => owned === null || owned.has(partition));
     if (member.isRevoking) return this.#startRebalanceTimeout(member, nowMs);
     member.revokeByMs = Infinity;
-    for (const partition of toRevoke) this.#releasePartition(member, partition);
+    // The member may also have revoked a partition that is in its target again. It then receives
+    // that partition anew, which fences its earlier commits.
+    const revoked = [...member.partitions.keys()].filter((each) => owned?.has(each) === false);
+    for (const partition of revoked) this.#releasePartition(member, partition);
     member.epoch = this.#epoch;
     member.isWaiting = false;
     for (const partition of member.target) {
