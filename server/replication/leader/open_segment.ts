@@ -280,7 +280,7 @@ export class OpenSegment {
   /**
    * Whether a follower has rejected the segment, and no seal has started yet. A follower that may
    * have lost records rejects the rest of this segment, but can follow the next one. ⛔ Seal soon.
-   * That follower may not count in a recovery, so the partition may not survive this node's failure.
+   * That follower may not count in a recovery, so this node's failure could stop the partition.
    */
   get needsNewSegment(): boolean {
     return this.#streams.isRejected && !this.isSealingLocally && !this.#isEnded;
