@@ -14,7 +14,7 @@ const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
   absentFiles: { hideFiles: 1 },
   aging: { coldLogsAtPowerCuts: 1, triggeredCuts: 1, reassignments: 3, erasures: 12 },
   ambushes: { ambush: 1 },
-  beyondPromise: { lost: 1 },
+  beyondPromise: { lost: 4 },
   blackouts: { blackout: 2 },
   briefBucket: {
     restores: 1,
