@@ -22,6 +22,8 @@ import {
 } from "../../../storage/mod.ts";
 import { assert, type Clock, joinBytes, NO_ITEMS, withItem } from "../../../world/mod.ts";
 import {
+  NotLeaderError,
+  OutOfOrderSequenceError,
   type ProducerDescription,
   RejectedError,
   SegmentClosedError,
@@ -444,8 +446,20 @@ export class BatchAppender {
         writer.committed.position >= acceptedPosition,
         "a duplicate is acknowledged only after the original is committed",
       );
-      caller.resolve(0);
+      const hasGap = caller.results.some((result) => result instanceof OutOfOrderSequenceError);
+      if (hasGap) pass(this.#confirmLeadership(), caller);
+      else caller.resolve(0);
     }, (error) => caller.reject(error));
+  }
+
+  /**
+   * ⛔ Call it before reporting a sequence gap, unless a commit has proved the leadership. A deposed
+   * leader lacks the batches that its successor has stored. It would reject the producer's next
+   * batch, and that error can be fatal for the producer.
+   */
+  async #confirmLeadership(): Promise<void> {
+    if (await this.#deps.writer.confirmHighWatermark(() => true)) return;
+    throw new NotLeaderError("this node may no longer lead the partition");
   }
 
   #appendFirst(batches: RecordBatch, begins: ProducerTransaction): Promise<number> {

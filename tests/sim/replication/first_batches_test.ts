@@ -103,3 +103,21 @@ for (const reconnects of [false, true]) {
     cluster.finish();
   });
 }
+
+Deno.test("A deposed leader doesn't reject the batch that follows one of its successor", async () => {
+  const { clock, cluster, connect, leader, others } = await setUp("deposed");
+  const deposed = leader().host;
+  const [toDeposed, toOther] = [await connect(deposed), await connect(others[0]!)];
+  assert.equal(await clock.settle(toDeposed(0)), "NONE");
+  // Refused connections start a failover while the leader's lease is still valid.
+  const removeFirewall = cluster.network.firewall(deposed, others);
+  await clock.runFor(300);
+  assert.equal(await clock.settle(toOther(1)), "NONE");
+  assert.equal(await clock.settle(toDeposed(2)), RETRY);
+  removeFirewall();
+  assert.equal(await clock.settle(toOther(2)), "NONE");
+  assert.equal(await clock.settle(toOther(4)), "OUT_OF_ORDER_SEQUENCE_NUMBER");
+  const consumer = await cluster.connectKafka(others[0]);
+  assert.deepEqual((await consumer.fetch("t", 1)).values, ["1", "2"]);
+  cluster.finish();
+});
