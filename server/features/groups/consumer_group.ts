@@ -706,14 +706,15 @@ export class ConsumerGroup implements Group {
     { owned, nowMs }: { owned: ReadonlySet<PartitionId> | null; nowMs: number },
   ): void {
     if (member.epoch === this.#epoch && !member.isWaiting) return;
-    const toRevoke = [...member.partitions.keys()].filter((each) => !member.target.has(each));
+    // A partition that the member has just revoked may be in its target again. The member then
+    // receives it anew, which fences its earlier commits.
+    const wasRevoked = (each: PartitionId) => member.isRevoking && owned?.has(each) === false;
+    const toRevoke = [...member.partitions.keys()]
+      .filter((each) => !member.target.has(each) || wasRevoked(each));
     member.isRevoking = toRevoke.some((partition) => owned === null || owned.has(partition));
     if (member.isRevoking) return this.#startRebalanceTimeout(member, nowMs);
     member.revokeByMs = Infinity;
-    // The member may also have revoked a partition that is in its target again. It then receives
-    // that partition anew, which fences its earlier commits.
-    const revoked = [...member.partitions.keys()].filter((each) => owned?.has(each) === false);
-    for (const partition of revoked) this.#releasePartition(member, partition);
+    for (const partition of toRevoke) this.#releasePartition(member, partition);
     member.epoch = this.#epoch;
     member.isWaiting = false;
     for (const partition of member.target) {

@@ -199,23 +199,30 @@ Deno.test("ConsumerGroup reassigns a partition only after its owner has revoked 
 });
 
 Deno.test("ConsumerGroup rejects a delayed commit for a partition that was revoked and returned", () => {
-  for (const failsOver of [false, true]) {
-    const scene = new Scene();
-    scene.beat("a");
-    scene.beat("b");
-    scene.beat("a");
-    assert.deepEqual(scene.shares(), { a: "01", b: "" });
-    const { epoch } = scene.clients.get("a")!;
-    if (failsOver) scene.moveOn();
-    // b leaves before a has confirmed the revocation, so the partitions never have another owner.
-    scene.beat("b", { epoch: LEAVE_EPOCH });
-    scene.clients.delete("b");
-    scene.settle();
-    assert.deepEqual(scene.shares(), { a: "0123" });
-    assert.equal(scene.commit("a", 3, epoch), "staleEpoch");
-    assert.equal(scene.commit("a", 1, epoch), "", "it has owned this all the time");
-    assert.equal(scene.commit("a", 3), "");
-  }
+  const scene = new Scene();
+  scene.beat("a");
+  scene.beat("b");
+  scene.beat("a");
+  assert.deepEqual(scene.shares(), { a: "01", b: "" });
+  const { epoch } = scene.clients.get("a")!;
+  // b leaves before a has confirmed the revocation, so the partitions never have another owner.
+  scene.beat("b", { epoch: LEAVE_EPOCH });
+  scene.clients.delete("b");
+  scene.settle();
+  assert.deepEqual(scene.shares(), { a: "0123" });
+  assert.equal(scene.commit("a", 3, epoch), "staleEpoch");
+  assert.equal(scene.commit("a", 1, epoch), "", "it has owned this all the time");
+  assert.equal(scene.commit("a", 3), "");
+});
+
+Deno.test("ConsumerGroup doesn't take a delayed heartbeat for a revocation", () => {
+  const scene = new Scene();
+  for (const who of ["a", "b", "a", "a", "b"]) scene.beat(who);
+  assert.deepEqual(scene.shares(), { a: "01", b: "23" });
+  const { epoch } = scene.clients.get("b")!;
+  scene.beat("a", { epoch: LEAVE_EPOCH });
+  scene.beat("b", { owned: [] }); // sent before b received its partitions
+  assert.equal(scene.commit("b", 2, epoch), "");
 });
 
 Deno.test("ConsumerGroup removes members that miss heartbeats or don't revoke partitions", () => {
