@@ -687,7 +687,10 @@ export class Segments {
       for (const segment of this.#busy) {
         if (checked.length === MAINTAINED_MAX) break;
         checked.push(segment);
-        if (segment.needsNewSegment && sealCount++ < SEAL_BATCH_SIZE) segment.seal();
+        if (segment.needsNewSegment && sealCount++ < SEAL_BATCH_SIZE) {
+          // Keep the leadership, or it could rotate to the follower that has only just restarted.
+          segment.seal(this.#context.nodeId);
+        }
         const isIdle = segment.hasEnded || segment.maintain(nowMs);
         if (isIdle && !segment.needsNewSegment) this.#busy.delete(segment);
         if (!segment.isCommitPropagated) this.#toPropagate.add(segment);

@@ -150,14 +150,14 @@ for (const isBusy of [true, false]) {
     // The periodic check must not be what replaces the segment.
     const cluster = await setUp("rejection", { durability: "none", monitorCheckMs: 600_000 });
     const { clock, follower, machines } = cluster;
-    const rejected = openSegmentOf(cluster.partition()).number;
+    const rejected = openSegmentOf(cluster.partition());
     follower.crash("lost");
     follower.start();
     await clock.runUntil(() => follower.node !== null, UNTIL);
     if (isBusy) await cluster.write(10);
     await clock.runFor(3000);
     const { leader, number } = openSegmentOf(cluster.partition());
-    assert.equal(number, rejected + 1);
+    assert.deepEqual([leader, number], [rejected.leader, rejected.number + 1]);
     machines[leader - 1]!.kill();
     await clock.runFor(3000);
     const ask = await cluster.connect(machines[leader % 3]!.host);
