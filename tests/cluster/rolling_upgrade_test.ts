@@ -97,3 +97,23 @@ Deno.test("A single node can be rolled back from a newer format until the finali
     assert.deepEqual(await fetchTopic("t", node.options.clientPort), values);
   }, { nodes: 1 });
 });
+
+testWithLastRelease(
+  "The libraries of the last release and of this one take turns on a data directory",
+  () =>
+    inFolder(async (dataDir) => {
+      const program = `${WORKING_TREE}/tests/compatibility/library_turn.ts`;
+      const roots = [exportLastRelease(), WORKING_TREE];
+      // Each version follows both endings of the other.
+      const endings = ["close", "close", "kill", "kill", "close", "close"];
+      for (const [turn, ending] of endings.entries()) {
+        const root = roots[turn % 2]!;
+        const args = ["run", "-A", `--config=${root}/deno.json`, program, root, dataDir];
+        const { code, signal, stderr } = await new Deno.Command(Deno.execPath(), {
+          args: [...args, `${turn}`, ending],
+        }).output();
+        const failure = `turn ${turn} with ${root}: ${new TextDecoder().decode(stderr)}`;
+        assert.equal(signal ?? code, ending === "kill" ? "SIGKILL" : 0, failure);
+      }
+    }),
+);
