@@ -269,11 +269,11 @@ function repeated(bytes: Uint8Array, times: number): Uint8Array {
   return all;
 }
 
-/** The node's open file limit. */
+/** The node's open file limit. Clients may use half of it. */
 const DESCRIPTORS = 256;
 
 testThatNeeds("sh")(
-  "A node survives file descriptor exhaustion, and then serves all ports again",
+  "With more connections than file descriptors, a node rejects new clients and serves the others",
   async () => {
     const dataDir = await Deno.makeTempDir({ prefix: "walrus-test-" });
     const [raftPort, clientPort] = findFreePorts(2) as [number, number];
@@ -285,21 +285,21 @@ testThatNeeds("sh")(
     const crowd = async (port: number) => {
       for (let i = 0; i < DESCRIPTORS; i++) connections.push(await Deno.connect({ port }));
     };
-    const scrape = async () => {
-      const response = await fetch(`http://127.0.0.1:${clientPort}/metrics`);
-      return { status: response.status, text: await response.text() };
-    };
     try {
       node.start();
       await node.ready({ timeoutMs: READY_TIMEOUT_MS });
+      const connected = await RawClient.connect(clientPort);
       await crowd(clientPort);
-      const scraped = scrape(); // waits in the listen backlog
-      await crowd(raftPort).catch(() => {}); // these wait there, too, until the backlog is full
-      assert.ok(node.isRunning);
+      assert.match(await requestOnce(clientPort, "PING"), /limit of 128 connections/);
+      await crowd(raftPort);
+      assert.equal(await connected.ask("REGISTER t"), "OK");
+      assert.match(await connected.ask("PUT t hello"), /^OK/);
+      connected.close();
+
       for (const connection of connections) connection.close();
-      assert.equal((await scraped).status, 200);
-      await until("a topic", async () => (await requestOnce(clientPort, "REGISTER t")) === "OK");
-      assert.equal((await scrape()).status, 200);
+      await until("a message", async () => await requestOnce(clientPort, "GET t") === "OK hello");
+      const metrics = await fetch(`http://127.0.0.1:${clientPort}/metrics`);
+      assert.equal(metrics.status, 200, await metrics.text());
       assert.ok(node.isRunning);
     } finally {
       for (const connection of connections.splice(0)) {
