@@ -102,7 +102,7 @@ testWithLastRelease(
   "The libraries of the last release and of this one take turns on a data directory",
   () =>
     inFolder(async (dataDir) => {
-      const program = `${WORKING_TREE}/tests/compatibility/library_turn.ts`;
+      const program = new URL("../compatibility/library_turn.ts", import.meta.url).href;
       const roots = [exportLastRelease(), WORKING_TREE];
       // Each version follows both endings of the other.
       const endings = ["close", "close", "kill", "kill", "close", "close"];
