@@ -31,8 +31,6 @@ import { realLogFiles } from "../helpers/real_logs.ts";
 export interface Part {
   /** What the part tests, and so which changes need it. */
   readonly summary: string;
-  /** The expected duration on two cores. It is not a measurement: `records.ts` has those. */
-  readonly estimatedMinutes: number;
   /** `effort` is 1 in a full run. It multiplies the time budgets of programs that search. */
   readonly phases: (effort: number) => Phase[];
   /** They run one after the other, after the phases. */
@@ -69,13 +67,11 @@ const CONTAINER_PROGRAMS = ["buildah", "crun", "mmdebstrap", "umoci"];
 export const PARTS: Readonly<Record<string, Part>> = {
   properties: {
     summary: "the unit tests, with new seeds",
-    estimatedMinutes: 5,
     phases: () => [unitPhase(unitFiles())],
     effort: 5,
   },
   seeds: {
     summary: "the simulations with new seeds, and a search of random faults",
-    estimatedMinutes: 14,
     phases: () => [
       simulationPhase(
         simulationFiles().filter((file) =>
@@ -93,7 +89,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   "crash-steps": {
     summary: "a crash at every step of the simulated scenarios, and 30 simulated days",
-    estimatedMinutes: 11,
     phases: () => [
       onAllCpus(
         taskStep("test:month", "exit code"),
@@ -103,7 +98,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   lasting: {
     summary: "searches of faults that never end, slow nodes, uneven clusters and overload",
-    estimatedMinutes: 14,
     phases: () => [],
     searches: [
       { name: "lasting faults", minutes: 3, seedsPerStep: 1, stepOf: seededTests(LASTING_FAULTS) },
@@ -115,7 +109,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   ...Object.fromEntries(Array.from({ length: BUG_PARTS }, (_, i) => [`bugs-${i + 1}`, bugPart(i)])),
   failover: {
     summary: "kills, pauses, restarts and network partitions of real nodes",
-    estimatedMinutes: 6,
     phases: files(
       ...clusterFiles("restart", "paused_node", "network_partition", "conformance", "membership"),
       ...clusterFiles("accept_loss", "metrics", "client_kills", "groups", "client_members"),
@@ -123,7 +116,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   disks: {
     summary: "power cuts, and full, corrupt, missing or rolled-back disks",
-    estimatedMinutes: 6,
     phases: files(
       ...clusterFiles("power_cut", "full_disk", "corrupt_disk", "missing_disk", "quorum_lost"),
       ...clusterFiles("rolled_back_directory", "trim", "erasure", "deletion_preview"),
@@ -132,7 +124,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   damage: {
     summary: "searches of damage to a single real node, and to one of three",
-    estimatedMinutes: 10,
     phases: (effort) => [oneByOne(
       // The cases cycle through the kinds of files, so even a slow host must run the first 50.
       programStep(
@@ -145,7 +136,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   features: {
     summary: "transactions, queues, backups, tiered storage and mirrors on real nodes",
-    estimatedMinutes: 12,
     phases: files(
       ...clusterFiles("transaction_kills", "http_transactions", "hanging_transactions"),
       ...clusterFiles("queue_kills", "delays", "restore", "tiered_storage"),
@@ -155,13 +145,11 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   upgrades: {
     summary: "upgrades to a newer format, on real nodes and in the simulation",
-    estimatedMinutes: 5,
     phases: files(...clusterFiles("format_upgrade", "expired_version"), MIXED_BUILDS),
     effort: 20,
   },
   protocols: {
     summary: "ports, proxies, bad clients, Prometheus, and logins of all kinds",
-    estimatedMinutes: 9,
     phases: () => [oneByOne(
       ...[
         ...clusterFiles("one_port", "mixed_protocols", "batch", "partitions", "listeners", "serve"),
@@ -176,7 +164,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   console: {
     summary: "tasks in the web console with a real browser, and a schema registry",
-    estimatedMinutes: 6,
     phases: files(
       ...["console", "topics", "consumers", "proxy", "sign_on", "keycloak", "cluster", "worker"]
         .concat("mirror", "messages", "schemas").map((name) => `tests/console/${name}_test.ts`),
@@ -185,7 +172,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   docs: {
     summary: "the commands in all documents, and the guides on frameworks and generated clients",
-    estimatedMinutes: 14,
     phases: files(
       ...["docs", "guides", "quickstart"].map((name) => `tests/docs/${name}_test.ts`),
       ...["frameworks", "generated_clients"].map((name) => `tests/npm/${name}_test.ts`),
@@ -193,7 +179,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   npm: {
     summary: "the npm packages, installed in an empty project",
-    estimatedMinutes: 5,
     phases: files(
       ...clusterFiles("test_launcher"),
       ...["heap", "library", "module_systems", "newcomer", "packages"]
@@ -202,7 +187,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   executable: {
     summary: "the executable, the demo and the benchmark tool",
-    estimatedMinutes: 4,
     phases: () => [oneByOne(
       ...EXECUTABLE_STEPS,
       demoStep("demo", {}),
@@ -215,7 +199,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   soak: {
     summary: "the executable under load and kills, with flat memory, descriptors and disk",
-    estimatedMinutes: 14,
     phases: () => [oneByOne(COMPILE, {
       ...fileStep("tests/soak/soak_test.ts"),
       environment: { WALRUS_EXECUTABLE: "dist/walrus" },
@@ -223,14 +206,12 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   release: {
     summary: "the archives, packages and container image of a release",
-    estimatedMinutes: 14,
     whyNot: () => whyNotRoot() ?? whyNotInstalled(...CONTAINER_PROGRAMS),
     phases:
       () => [oneByOne(RELEASE, ...releaseSteps("archives", "packages", "image", "reproducible"))],
   },
   deployment: {
     summary: "the .deb with systemd, the Helm chart, the Dockerfile and the GitHub workflows",
-    estimatedMinutes: 12,
     whyNot: () => whyNotRoot() ?? whyNotInstalled(...CONTAINER_PROGRAMS, "go"),
     phases: () => [oneByOne(
       taskStep("lint:workflows", "exit code"),
@@ -240,24 +221,20 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   engines: {
     summary: "the image and the Compose files on Docker, and the chart on Kubernetes",
-    estimatedMinutes: 14,
     phases: files("tests/engines/docker_test.ts", "tests/engines/kubernetes_test.ts"),
   },
   day: {
     summary: "all Kafka clients with default settings, through upgrades and other planned work",
-    estimatedMinutes: 15,
     whyNot: whyNoClients,
     phases: () => [oneByOne(programStep("tests/soak/day/main.ts"))],
   },
   "day-bugs": {
     summary: "three planted bugs that the ordinary day must detect",
-    estimatedMinutes: 11,
     whyNot: whyNoClients,
     phases: () => [oneByOne(programStep("tests/soak/day/planted.ts"))],
   },
   accidents: {
     summary: "Kafka's clients and the packed client, through kills, outages and full disks",
-    estimatedMinutes: 16,
     whyNot: () => whyNotRoot() ?? whyNoClients(),
     phases: () => [oneByOne(
       programStep("tests/soak/accidents/main.ts"),
@@ -266,7 +243,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   "kafka-clients": {
     summary: "scenarios with Kafka's clients, also hostile ones and a change of group protocol",
-    estimatedMinutes: 15,
     phases: () => [oneByOne(
       ...kafkaSteps("clients", "compacted", "logins", "transactions", "zones-3", "hostile"),
       ...clusterFiles("group_migration").map(fileStep),
@@ -274,7 +250,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   "kafka-suites": {
     summary: "the test suites of franz-go and librdkafka, and Kafka's own tools",
-    estimatedMinutes: 16,
     phases: () => [oneByOne(
       ...kafkaSteps("franz-go", "librdkafka"),
       ...kafkaSteps("configs", "defaults", "workers", "streams", "perf", "zones-6"),
@@ -282,7 +257,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   "kafka-differential": {
     summary: "a search of requests to which Kafka and Walrus respond differently",
-    estimatedMinutes: 9,
     whyNot: () =>
       whyNotInstalled("java", "mvn") ??
         whySetupFails(". tests/conformance/kafka/lib.sh && kafka_server_jars"),
@@ -292,7 +266,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   "only-deno": {
     summary: "the tests on a host without the native shim or any other program",
-    estimatedMinutes: 9,
     prepare: hideOtherPrograms,
     // Tests look for the Kafka clients and S3 servers in `CACHE`.
     phases: () => [oneByOne(
@@ -305,7 +278,6 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   tlc: {
     summary: "TLC on all TLA+ models, except the large ones",
-    estimatedMinutes: 10,
     whyNot: () => missingPrerequisite(Deno.env.get("TLA2TOOLS_JAR")),
     phases: () => [oneByOne(taskStep("spec --jobs=2", "exit code"))],
   },
@@ -372,7 +344,6 @@ function bugPart(part: number): Part {
   });
   return {
     summary: `the search for planted bugs, ${part + 1} of ${BUG_PARTS}`,
-    estimatedMinutes: 12,
     phases: () => [onAllCpus(shardStep(2 * part), shardStep(2 * part + 1))],
   };
 }

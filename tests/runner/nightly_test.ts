@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { SUITES as KAFKA_SUITES } from "../conformance/kafka/results.ts";
 import { PLANTED_BUGS } from "../sim/planted/bugs.ts";
 import { SUITES } from "./gate.ts";
-import { PART_MINUTES_MAX, PARTS } from "./nightly.ts";
+import { PARTS } from "./nightly.ts";
 import type { Phase } from "./phases.ts";
 import { pageWith, readRecords } from "./records.ts";
 import { ROOT } from "./step.ts";
@@ -43,12 +43,6 @@ Deno.test("Each planted bug, Kafka suite, simulation and test program belongs to
   assert.deepEqual(names.filter((name) => !NIGHTLY_ARGS.includes(name)), []);
 });
 
-Deno.test("The estimates allow each part to run alone, and all parts in five hours", () => {
-  const minutes = Object.values(PARTS).map(({ estimatedMinutes }) => estimatedMinutes);
-  assert.ok(Math.max(...minutes) <= PART_MINUTES_MAX);
-  assert.ok(minutes.reduce((sum, each) => sum + each) <= 5 * 60);
-});
-
 Deno.test("The testing page shows the recorded results", () => {
   const page = Deno.readTextFileSync(`${ROOT}docs/internals/testing.md`);
   assert.equal(page, pageWith(readRecords()), "Run `deno task nightly --table`.");
@@ -59,5 +53,5 @@ Deno.test("The table of results has each record, and marks the parts without one
   const page = pageWith({ tlc: { ...run, outcome: "not run", notes: ["a|b", "c"] } })
     .replaceAll(/ +/g, " ");
   assert.ok(page.includes("| `tlc` | not run | 1.5 | abc | 2027-01-31 | 7 | a b; c |"));
-  assert.match(page, /\| `seeds` \| never recorded \| \d+ \(estimate\) \|/);
+  assert.ok(page.includes("| `seeds` | never recorded | |"));
 });

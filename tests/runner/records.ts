@@ -50,11 +50,9 @@ export function writeRecords(changed: Records): void {
 export function pageWith(records: Records): string {
   const page = Deno.readTextFileSync(ROOT + PAGE);
   if (!TABLE.test(page)) throw new Error(`${PAGE} has no table of results`);
-  const rows = Object.entries(PARTS).map(([name, { estimatedMinutes }]) => [
+  const rows = Object.keys(PARTS).map((name) => [
     `\`${name}\``,
-    ...name in records
-      ? cellsOf(records[name]!)
-      : ["never recorded", `${estimatedMinutes} (estimate)`, "", "", "", ""],
+    ...name in records ? cellsOf(records[name]!) : ["never recorded", "", "", "", "", ""],
   ]);
   const text = table([["Part", "Outcome", "Minutes", "Commit", "Date", "Seed", "Notes"], ...rows]);
   return page.replace(TABLE, (_, comment) => `${comment}${text}\n`);
