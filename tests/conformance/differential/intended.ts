@@ -68,10 +68,15 @@ function repeatsPartition(value: Body): boolean {
   return new Set(indexes).size < indexes.length || value.some(repeatsPartition);
 }
 
-/** Whether the request has such an epoch, and names the open transaction. */
-function interruptsWith(epoch: RegExp, { hadOpenTransaction, request }: RequestContext): boolean {
-  return hadOpenTransaction && textOf(request.transactionalId) === '"<id>"' &&
-    epoch.test(textOf(request.producerEpoch));
+/** Whether the request names the open transaction. */
+function interrupts({ hadOpenTransaction, request }: RequestContext): boolean {
+  return hadOpenTransaction && textOf(request.transactionalId) === '"<id>"';
+}
+
+/** A request has the producer's epoch, that epoch plus or minus one, or the constant 0. */
+function hasWrongEpoch({ known, request: { producerEpoch } }: RequestContext): boolean {
+  if (producerEpoch === 0) return known.get("producerEpoch") > 0;
+  return /[+-]1>/.test(textOf(producerEpoch));
 }
 
 /** It shifts all later offsets, so `sequence.ts` detects its cause and ends the sequence. */
@@ -509,11 +514,12 @@ export const INTENDED: readonly Intended[] = [
     reason: "A fenced producer can't disturb its successor.",
     matches: like(
       /InitProducerId error: NONE, PRODUCER_FENCED/,
-      (each) => interruptsWith(/\+1>/, each),
+      (each) => interrupts(each) && /\+1>/.test(textOf(each.request.producerEpoch)),
     ),
     // Kafka aborts the transaction even if it then rejects the epoch.
     divergesAt: (summary, context) =>
-      /^InitProducerId .*PRODUCER_FENCED/.test(summary) && interruptsWith(/[+-]1>/, context),
+      /^InitProducerId .*PRODUCER_FENCED/.test(summary) && interrupts(context) &&
+      hasWrongEpoch(context),
   },
   {
     request: "InitProducerId repeats the previous epoch, after a transaction in the new one",
