@@ -52,7 +52,8 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           task: nightly
-      - run: curl -fsSL -o "$TLA2TOOLS_JAR" https://github.com/tlaplus/tlaplus/releases/latest/download/tla2tools.jar
+      # Not `latest`, which skips prereleases: see spec/README.md.
+      - run: curl -fsSL -o "$TLA2TOOLS_JAR" https://github.com/tlaplus/tlaplus/releases/download/v1.8.0/tla2tools.jar
       - run: deno task nightly "$PART"
         env:
           PART: ${{ matrix.part }}
