@@ -6,6 +6,8 @@
  * - A commit from an old generation is never accepted after the partition was assigned in a newer
  *   generation.
  * - A partition has one owner in each generation.
+ * - At each moment, at most one member consumes a partition. A member no longer counts once the
+ *   coordinator may have removed it for a timeout.
  * - An offset fetch returns the last commit, or one whose outcome was unknown at the time. Commits
  *   are therefore never lost or rolled back.
  * - A member that resumes from the committed offset skips no message.
@@ -44,6 +46,13 @@ export interface FoundCommit {
   readonly id: string;
 }
 
+/** The partitions that a member's application consumes. */
+export interface Ownership {
+  readonly partitions: readonly number[];
+  /** The earliest time at which the coordinator may remove the member for a timeout. */
+  readonly untilMs: number;
+}
+
 /**
  * Records the assignments, commits and offset fetches of one group, and reports violations to
  * `onFailure`.
@@ -53,6 +62,8 @@ export class GroupHistory {
   readonly #commits: Map<string, GroupCommit> = new Map();
   /** The owner of each partition, by partition and generation. */
   readonly #owners: Map<string, string> = new Map();
+  /** The current ownership of each member, in its own view. */
+  readonly #ownerships: Map<string, Ownership> = new Map();
   /** By partition: the offset below which all messages were processed. */
   readonly #handled: Map<number, number> = new Map();
   /** By partition: the newest generation in which it was assigned. */
@@ -88,6 +99,18 @@ export class GroupHistory {
       if (owner !== member) this.#onFailure(`${owner} and ${member} both own partition ${key}`);
       this.#owners.set(key, member);
     }
+  }
+
+  /** Records which partitions a member consumes from now on. */
+  owns(member: string, ownership: Ownership, nowMs: number): void {
+    this.#ownerships.delete(member);
+    if (ownership.untilMs <= nowMs) return;
+    for (const [other, { partitions, untilMs }] of this.#ownerships) {
+      const shared = partitions.find((partition) => ownership.partitions.includes(partition));
+      if (shared === undefined || untilMs <= nowMs) continue;
+      this.#onFailure(`${other} and ${member} consume partition ${shared} at the same time`);
+    }
+    this.#ownerships.set(member, ownership);
   }
 
   /** Records that a member processed the offsets from `from` up to, but excluding, `to`. */

@@ -68,3 +68,16 @@ Deno.test("GroupHistory detects partitions with two owners, and skipped messages
     "offsets 4 to 4 of partition 0 were skipped",
   ]);
 });
+
+Deno.test("GroupHistory detects two members that consume a partition at the same time", () => {
+  const { failures, group } = history();
+  group.owns("a", { partitions: [0, 1], untilMs: 10 }, 0);
+  group.owns("a", { partitions: [0], untilMs: 10 }, 1);
+  group.owns("b", { partitions: [1], untilMs: 20 }, 2);
+  // The coordinator may have removed a by now.
+  group.owns("b", { partitions: [0, 1], untilMs: 20 }, 10);
+  group.owns("a", { partitions: [0], untilMs: 10 }, 11);
+  assert.deepEqual(failures, []);
+  group.owns("c", { partitions: [1], untilMs: 20 }, 12);
+  assert.deepEqual(failures, ["b and c consume partition 1 at the same time"]);
+});

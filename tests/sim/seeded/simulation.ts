@@ -71,6 +71,8 @@ const WHOLE_MS_MAX = 30_000;
  * removed after 45 s.
  */
 const GROUP_MS_MAX = 60_000;
+/** The rounds in which only the members of a group have faults. */
+const REBALANCE_ROUNDS = { count: 4, durationMs: 3000 };
 const DRAIN_MS_MAX = 60_000;
 /** Long enough to read a few thousand messages one by one on a slow network. */
 const READ_MS_MAX = 180_000;
@@ -543,11 +545,33 @@ class Simulation {
       transactions.stop();
     }
     if (groupMembers.clients > 0) {
-      const hasConsumed = () => this.#groupMembers.hasProgressed(endedMs);
-      await this.#until("the group consumes all partitions", hasConsumed, GROUP_MS_MAX);
+      await this.#untilGroupConsumes(endedMs);
+      if (!groupMembers.isBackground && this.#shape.groupProtocol !== "classic") {
+        await this.#rebalanceRepeatedly();
+      }
       this.#groupMembers.stop();
     }
     if (transactions !== null) await this.#checkTransactions(transactions);
+  }
+
+  async #untilGroupConsumes(sinceMs: number): Promise<void> {
+    const hasConsumed = () => this.#groupMembers.hasProgressed(sinceMs);
+    await this.#until("the group consumes all partitions", hasConsumed, GROUP_MS_MAX);
+  }
+
+  /**
+   * Lets the members of a KIP-848 group have their own faults in short rounds, on healthy nodes.
+   * The group must recover after each round. A single check at the end would miss most stuck
+   * members, because any later error makes a member repeat its whole state.
+   */
+  async #rebalanceRepeatedly(): Promise<void> {
+    for (let round = 0; round < REBALANCE_ROUNDS.count; round++) {
+      this.#groupMembers.disturb();
+      const { durationMs } = REBALANCE_ROUNDS;
+      await this.#settle("the members have faults", sleep(this.#clock, durationMs), 2 * durationMs);
+      this.#groupMembers.calm();
+      await this.#untilGroupConsumes(this.#clock.nowMs());
+    }
   }
 
   async #checkTransactions(load: TransactionLoad): Promise<void> {
