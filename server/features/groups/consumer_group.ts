@@ -11,6 +11,14 @@
  * 4. A member in the group epoch receives its new partitions as soon as their previous owners have
  *    revoked them.
  *
+ * A member has one of Kafka's reconciliation states:
+ *
+ * | State                  | The member                                | Next                       |
+ * | ---------------------- | ----------------------------------------- | -------------------------- |
+ * | `stable`               | owns the target assignment of its epoch   | any, in a new group epoch  |
+ * | `unrevokedPartitions`  | must confirm that it has revoked some     | the others, once it has    |
+ * | `unreleasedPartitions` | waits for other members to revoke some    | any                        |
+ *
  * A partition has at most one owner, and only the owner commits offsets for it. So a member
  * receives a partition only after the change of ownership is durable, because the next coordinator
  * must enforce it, too.
@@ -35,6 +43,7 @@ import {
 import {
   type ConsumerHeartbeat,
   type HeartbeatResult,
+  isFullHeartbeat,
   JOIN_EPOCH,
   LEAVE_EPOCH,
   STATIC_LEAVE_EPOCH,
@@ -133,6 +142,8 @@ export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
   readonly settings?: () => SettingValues | undefined;
 }
 
+type MemberState = "stable" | "unrevokedPartitions" | "unreleasedPartitions";
+
 interface Member extends MemberInfo {
   /** `null` if the member uses the consumer protocol. */
   classic: ClassicDetails | null;
@@ -156,10 +167,14 @@ interface Member extends MemberInfo {
   readonly partitions: Map<PartitionId, number>;
   /** The member's target assignment. */
   target: ReadonlySet<PartitionId>;
-  /** Whether other members still own partitions of the target assignment. */
-  isWaiting: boolean;
-  /** Whether the member's last request still claimed partitions that it must revoke. */
-  isRevoking: boolean;
+  state: MemberState;
+  /**
+   * The partitions that the member was told to revoke. They stay in `partitions` until it confirms.
+   * The set is empty unless the state is `unrevokedPartitions`.
+   */
+  pendingRevocation: ReadonlySet<PartitionId>;
+  /** The connection of the member's last heartbeat to this coordinator. */
+  connection: ConsumerHeartbeat["connection"];
   /** The assignment in the last response, or `null` if unknown. */
   lastSent: ReadonlySet<PartitionId> | null;
   expiresMs: number;
@@ -182,6 +197,8 @@ export class ConsumerGroup implements Group {
   readonly #members: GroupMembers<Member>;
   readonly #owners: Map<PartitionId, Member> = new Map();
   #epoch: number;
+  /** The group epoch that the previous coordinator had persisted, or 0. */
+  #restoredEpoch = 0;
   /** The {@link GroupTopics.version} at which the subscriptions were last resolved. */
   #topicsVersion = -1;
   #patterns: Set<string> = new Set();
@@ -226,6 +243,7 @@ export class ConsumerGroup implements Group {
       if (pattern !== "") group.#patterns.add(pattern);
     }
     group.#wasUsed = true;
+    group.#restoredEpoch = record.epoch;
     return group;
   }
 
@@ -344,9 +362,11 @@ export class ConsumerGroup implements Group {
       if (epoch === LEAVE_EPOCH) this.#removeAll((each) => each === member, nowMs);
       else this.#leaveTemporarily(member, nowMs);
       const response = { memberId: member.id, epoch, heartbeatMs: 0, partitions: null };
-      return this.#whenSaved((error) => reply(error ?? response));
+      return this.whenSaved((error) => reply(error ?? response));
     }
     const member = epoch === JOIN_EPOCH ? this.#join(request) : this.#members.mustFind(request);
+    const hasReconnected = member.epoch !== JOIN_EPOCH && request.connection !== member.connection;
+    member.connection = request.connection;
     // A forwarded join may arrive again much later. It must not revoke what the member has received
     // since.
     const isCurrent = epoch === JOIN_EPOCH ? !member.isHttp : this.#validateEpoch(member, request);
@@ -354,7 +374,7 @@ export class ConsumerGroup implements Group {
     // exact epoch.
     if (classic !== null || member.classic !== null) {
       member.classic = classic;
-      if (!member.isRevoking) member.revokeByMs = Infinity;
+      if (member.state !== "unrevokedPartitions") member.revokeByMs = Infinity;
       this.#isUnsaved = true;
     }
     member.isHttp = request.isHttp ?? false;
@@ -363,10 +383,14 @@ export class ConsumerGroup implements Group {
     this.#update(member, request);
     if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
     const owned = request.owned === null ? null : new Set(request.owned);
-    if (isCurrent) this.#reconcile(member, { owned, nowMs });
+    if (isCurrent && !this.#isStable(member)) {
+      if (hasReconnected) throw this.#possiblyDelayedError(member);
+      this.#reconcile(member, { owned, nowMs });
+    }
     if (classic !== null) this.#startRebalanceTimeout(member, nowMs);
+    if (isFullHeartbeat(request)) member.lastSent = null;
     const response = this.#responseTo(member, owned);
-    this.#whenSaved((error) => reply(error ?? response));
+    this.whenSaved((error) => reply(error ?? response));
   }
 
   /**
@@ -378,7 +402,8 @@ export class ConsumerGroup implements Group {
     // An eager member stops consuming whenever it rejoins, so it waits until all its new partitions
     // are free.
     const isFree = (partition: PartitionId) => (this.#owners.get(partition) ?? member) === member;
-    const canAdvance = member.isWaiting && member.target.values().every(isFree);
+    const canAdvance = member.state === "unreleasedPartitions" &&
+      member.target.values().every(isFree);
     if (member.epoch === this.#epoch && !canAdvance) return;
     this.#startRebalanceTimeout(member, nowMs);
     throw rebalancing();
@@ -391,15 +416,15 @@ export class ConsumerGroup implements Group {
     nowMs: number,
   ): void {
     const member = this.#renewClassic(request, nowMs);
-    if (!member.isRevoking) member.revokeByMs = Infinity;
+    if (member.state !== "unrevokedPartitions") member.revokeByMs = Infinity;
     // A cooperative member stays in its epoch, and learns from the assignment which partitions to
     // revoke.
-    if (member.epoch < this.#epoch && !member.isRevoking) {
+    if (member.epoch < this.#epoch && member.state !== "unrevokedPartitions") {
       this.#startRebalanceTimeout(member, nowMs);
       throw rebalancing();
     }
     const partitions = assignmentOf(member);
-    this.#whenSaved((error) => reply(error ?? partitions));
+    this.whenSaved((error) => reply(error ?? partitions));
   }
 
   /**
@@ -502,10 +527,7 @@ export class ConsumerGroup implements Group {
       throw new GroupError("unreleasedInstance", text);
     }
     const existing = this.#members.get(id);
-    if (existing !== undefined) {
-      existing.lastSent = null;
-      return existing;
-    }
+    if (existing !== undefined) return existing;
     this.requireCapacityFor(request);
     const member = newMember(info);
     this.#addMember(member);
@@ -531,6 +553,8 @@ export class ConsumerGroup implements Group {
     for (const partition of member.partitions.keys()) {
       if (!member.target.has(partition)) this.#releasePartition(member, partition);
     }
+    member.state = "stable";
+    member.pendingRevocation = new Set();
     member.expiresMs = nowMs + this.#sessionMs;
     member.revokeByMs = Infinity;
     this.#isUnsaved = true;
@@ -540,10 +564,14 @@ export class ConsumerGroup implements Group {
    * Validates the epoch of a heartbeat, and returns whether the member has received the
    * coordinator's last response.
    *
-   * An older epoch means that the response was lost, so it is sent again. The heartbeat then
-   * doesn't list the partitions that the lost response assigned, and the caller must not conclude
-   * that the member has revoked them. But if it lists a partition that the member no longer owns,
-   * or has no list, the member is fenced.
+   * A heartbeat with an older epoch is a retry after a lost response, or it was delayed. It doesn't
+   * list the partitions that the newer epoch assigned, but the member may be consuming them, so the
+   * caller must not conclude that it has revoked them. The caller only repeats the lost response,
+   * even if the target assignment has changed since. The member then applies and confirms that
+   * assignment, and its reconciliation continues from there.
+   *
+   * If such a heartbeat lists a partition that the member no longer owns, or has no list, the member
+   * is fenced.
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
     if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
@@ -701,27 +729,52 @@ export class ConsumerGroup implements Group {
     this.#isUnsaved = true;
   }
 
+  /**
+   * Moves a member toward its target assignment. `owned` is the heartbeat's list of partitions, or
+   * `null` if it has none.
+   *
+   * ⛔ A revocation is never withdrawn, even if the partition returns to the member's target. The
+   * member receives it anew after it has confirmed the revocation. Otherwise:
+   *
+   * 1. The member owns A and B, and is told to keep only A. It is slow to revoke B.
+   * 2. B returns to its target. The member is told to keep A and B, and queues that assignment.
+   * 3. Another member joins, and is to receive B.
+   * 4. The member confirms the revocation of step 1, so B goes to the other member.
+   * 5. The member applies the assignment of step 2. Both members consume B, and both may commit.
+   */
   #reconcile(
     member: Member,
     { owned, nowMs }: { owned: ReadonlySet<PartitionId> | null; nowMs: number },
   ): void {
-    if (member.epoch === this.#epoch && !member.isWaiting) return;
-    // A partition that the member has just revoked may be in its target again. The member then
-    // receives it anew, which fences its earlier commits.
-    const wasRevoked = (each: PartitionId) => member.isRevoking && owned?.has(each) === false;
     const toRevoke = [...member.partitions.keys()]
-      .filter((each) => !member.target.has(each) || wasRevoked(each));
-    member.isRevoking = toRevoke.some((partition) => owned === null || owned.has(partition));
-    if (member.isRevoking) return this.#startRebalanceTimeout(member, nowMs);
-    member.revokeByMs = Infinity;
+      .filter((each) => !member.target.has(each) || this.#mayBeRevoking(member, each));
+    if (toRevoke.some((partition) => owned === null || owned.has(partition))) {
+      member.state = "unrevokedPartitions";
+      member.pendingRevocation = new Set(toRevoke);
+      return this.#startRebalanceTimeout(member, nowMs);
+    }
     for (const partition of toRevoke) this.#releasePartition(member, partition);
+    member.state = "stable";
+    member.pendingRevocation = new Set();
+    member.revokeByMs = Infinity;
     member.epoch = this.#epoch;
-    member.isWaiting = false;
     for (const partition of member.target) {
       const owner = this.#owners.get(partition);
       if (owner === undefined) this.#assignPartition(member, partition);
-      else if (owner !== member) member.isWaiting = true;
+      else if (owner !== member) member.state = "unreleasedPartitions";
     }
+  }
+
+  /**
+   * Whether this coordinator or a previous one may have told the member to revoke the partition.
+   *
+   * Pending revocations are not persisted, but the group epoch is, and a revoking member is behind
+   * it. So a member that was behind at a failover must revoke all its partitions. Classic members
+   * and those that use HTTP needn't, because their lists include all that they may still consume.
+   */
+  #mayBeRevoking(member: Member, partition: PartitionId): boolean {
+    if (member.pendingRevocation.has(partition)) return true;
+    return member.epoch < this.#restoredEpoch && member.classic === null && !member.isHttp;
   }
 
   /** Has no effect if the timeout is already running. */
@@ -760,9 +813,9 @@ export class ConsumerGroup implements Group {
   }
 
   #responseTo(member: Member, owned: ReadonlySet<PartitionId> | null): HeartbeatResult {
-    const { id: memberId, epoch, isHttp, isWaiting } = member;
+    const { id: memberId, epoch, isHttp, state } = member;
     const heartbeatMs = Math.min(
-      isWaiting || this.#isOutdated ? WAITING_HEARTBEAT_MS : Infinity,
+      state === "unreleasedPartitions" || this.#isOutdated ? WAITING_HEARTBEAT_MS : Infinity,
       valueOf(GROUP_SETTINGS.consumerHeartbeatMs, this.#deps.settings?.() ?? {}),
       isHttp ? HTTP_MEMBER.heartbeatMs : Infinity,
       Math.floor(this.#sessionMs / 2),
@@ -784,9 +837,12 @@ export class ConsumerGroup implements Group {
     return { memberId, epoch, heartbeatMs, partitions: mustSend ? [...partitions] : null };
   }
 
+  #isStable({ epoch, state }: Member): boolean {
+    return epoch === this.#epoch && state === "stable";
+  }
+
   #isReconciled(member: Member): boolean {
-    return member.epoch === this.#epoch && !member.isWaiting &&
-      member.partitions.size === member.target.size;
+    return this.#isStable(member) && member.partitions.size === member.target.size;
   }
 
   #assignPartition(member: Member, partition: PartitionId): void {
@@ -850,6 +906,24 @@ export class ConsumerGroup implements Group {
     return new GroupError("fencedEpoch", text);
   }
 
+  /**
+   * Returns the error for a heartbeat that would advance a reconciliation, but is on another
+   * connection than the member's previous one. It may have been delayed:
+   *
+   * 1. A heartbeat that lists only A times out. The member reconnects, and repeats it.
+   * 2. The member receives B, in the same epoch. Later, it is told to revoke B.
+   * 3. The first heartbeat arrives, and looks like the confirmation.
+   *
+   * A member has one heartbeat in flight, so one that follows another on the same connection is
+   * current. After this retriable error, a client repeats its heartbeat there, with all fields.
+   * Nobody repeats a delayed one.
+   */
+  #possiblyDelayedError({ id }: Member): GroupError {
+    const text = `member ${id} of group ${this.id} has reconnected during a rebalance: ` +
+      "repeat the heartbeat on this connection";
+    return new GroupError("possiblyDelayed", text);
+  }
+
   #stale({ epoch, id }: Member, requestEpoch: number): GroupError {
     const reason = requestEpoch === epoch
       ? "the partition was reassigned"
@@ -858,8 +932,8 @@ export class ConsumerGroup implements Group {
     return new GroupError("staleEpoch", text);
   }
 
-  /** Calls `done` when all changes so far are durable. */
-  #whenSaved(done: (error: Error | null) => void): void {
+  /** Calls `done` when all changes so far are durable, or their write has failed. */
+  whenSaved(done: (error: Error | null) => void): void {
     if (!this.#isUnsaved && !this.#isSaving) return done(null);
     this.#waiting.push(done);
     this.#save();
@@ -886,9 +960,12 @@ export class ConsumerGroup implements Group {
   }
 }
 
-/** Returns the partitions that the member owns and may keep. */
-function assignmentOf({ partitions, target }: Member): PartitionId[] {
-  return [...partitions.keys()].filter((partition) => target.has(partition));
+/**
+ * Returns the partitions that the member owns and may keep. It doesn't depend on the target
+ * assignment, so only a reconciliation changes it.
+ */
+function assignmentOf({ partitions, pendingRevocation }: Member): PartitionId[] {
+  return [...partitions.keys()].filter((partition) => !pendingRevocation.has(partition));
 }
 
 function newMember(info: MemberInfo): Member {
@@ -903,8 +980,9 @@ function newMember(info: MemberInfo): Member {
     epoch: JOIN_EPOCH,
     partitions: new Map(),
     target: new Set(),
-    isWaiting: false,
-    isRevoking: false,
+    state: "stable",
+    pendingRevocation: new Set(),
+    connection: undefined,
     lastSent: null,
     expiresMs: Infinity,
     revokeByMs: Infinity,

@@ -225,6 +225,85 @@ Deno.test("ConsumerGroup doesn't take a delayed heartbeat for a revocation", () 
   assert.equal(scene.commit("b", 2, epoch), "");
 });
 
+/** Returns a group in which a was told to revoke partitions 2 and 3, and b has left meanwhile. */
+function revokingScene(): Scene {
+  const scene = new Scene();
+  for (const who of ["a", "b", "a"]) scene.beat(who);
+  scene.beat("b", { epoch: LEAVE_EPOCH });
+  scene.clients.delete("b");
+  return scene;
+}
+
+Deno.test("ConsumerGroup doesn't withdraw a revocation", () => {
+  const scene = revokingScene();
+  scene.beat("a", { owned: null });
+  assert.deepEqual(scene.shares(), { a: "01" });
+  scene.beat("a");
+  assert.deepEqual(scene.shares(), { a: "0123" }, "it receives them after its confirmation");
+});
+
+Deno.test("ConsumerGroup revokes all partitions of a member that was behind at a failover", () => {
+  const scene = revokingScene();
+  scene.moveOn();
+  scene.beat("a", { owned: [0, 1, 2, 3].map((index) => partitionId(LOGS, index)) });
+  assert.deepEqual(scene.shares(), { a: "" });
+  scene.beat("a");
+  assert.deepEqual(scene.shares(), { a: "0123" });
+});
+
+Deno.test("ConsumerGroup doesn't disturb a stable group at a failover", () => {
+  const scene = new Scene(2);
+  for (const who of ["a", "b", "c", "d"]) scene.beat(who);
+  scene.settle();
+  const before = structuredClone(scene.clients);
+  scene.moveOn();
+  for (const who of before.keys()) {
+    assert.notEqual(typeof scene.beat(who, { connection: Symbol() }), "string");
+    assert.deepEqual(scene.clients, before);
+  }
+});
+
+Deno.test("ConsumerGroup repeats a lost assignment before it revokes it", () => {
+  const scene = new Scene();
+  for (const who of ["a", "b", "a", "a", "b"]) scene.beat(who);
+  scene.beat("b", { epoch: LEAVE_EPOCH });
+  scene.clients.delete("b");
+  const before = { ...scene.clients.get("a")! };
+  scene.beat("a");
+  scene.clients.set("a", before);
+  scene.beat("c");
+  scene.beat("a");
+  scene.beat("c");
+  assert.deepEqual(scene.shares(), { a: "0123", c: "" }, "the retry may be a delayed heartbeat");
+  scene.settle();
+  assert.deepEqual(scene.shares(), { a: "01", c: "23" });
+});
+
+Deno.test("ConsumerGroup repeats the assignment in its response to a full heartbeat", () => {
+  const scene = new Scene(1);
+  scene.beat("a");
+  const partitionsIn = (response: unknown) => (response as HeartbeatResult).partitions;
+  assert.equal(partitionsIn(scene.beat("a")), null);
+  const full = scene.beat("a", { rebalanceTimeoutMs: REBALANCE_MS, topics: ["logs"] });
+  assert.deepEqual(partitionsIn(full), [partitionId(LOGS, 0)]);
+});
+
+Deno.test("ConsumerGroup accepts a confirmation only on the connection of the last heartbeat", () => {
+  const scene = new Scene();
+  const old = { connection: Symbol("old") };
+  const current = { connection: Symbol("current") };
+  scene.beat("a", current);
+  scene.beat("b");
+  assert.equal(scene.beat("a", { ...old, owned: [] }), "possiblyDelayed");
+  scene.beat("b");
+  assert.deepEqual(scene.shares(), { a: "0123", b: "" });
+  assert.equal(scene.beat("a", current), "possiblyDelayed");
+  scene.beat("a", current);
+  scene.beat("a", current);
+  scene.beat("b");
+  assert.deepEqual(scene.shares(), { a: "01", b: "23" });
+});
+
 Deno.test("ConsumerGroup removes members that miss heartbeats or don't revoke partitions", () => {
   const scene = new Scene();
   scene.beat("a");

@@ -39,6 +39,8 @@ export interface ConsumerHeartbeat extends MemberIdentity {
    * default.
    */
   readonly isHttp?: boolean;
+  /** Identifies the Kafka connection of a ConsumerGroupHeartbeat request. */
+  readonly connection?: symbol | undefined;
   /** Whether a member that uses HTTP declines the shorter session. */
   readonly hasLongSession?: boolean;
   /** Set if the request is a translated JoinGroup. */
@@ -55,6 +57,15 @@ export interface HeartbeatResult {
   readonly sessionMs?: number;
   /** The member's assignment, or `null` if it is unchanged. */
   readonly partitions: readonly PartitionId[] | null;
+}
+
+/**
+ * Whether a heartbeat has all fields, as a join does, or a retry after an error. The member may
+ * have missed a response, so the coordinator repeats its assignment, as Kafka does.
+ */
+export function isFullHeartbeat(request: ConsumerHeartbeat): boolean {
+  const { owned, pattern, rebalanceTimeoutMs, topics } = request;
+  return rebalanceTimeoutMs !== null && owned !== null && (topics !== null || pattern !== null);
 }
 
 /** Validates a heartbeat by the same rules as Kafka. @throws {GroupError} */

@@ -320,14 +320,21 @@ export class GroupCoordinator implements GroupApi {
   }
 
   leave(groupId: string, members: readonly MemberIdentity[]): Promise<(unknown | null)[]> {
-    return this.log.serve((nowMs) => {
+    return this.log.serve(async (nowMs) => {
       validateNames(groupId);
       const entry = this.#find(groupId);
       if (entry === undefined) {
         return Array(members.length).fill(errorOf(() => this.#mustFind(groupId)));
       }
-      const results = members.map((member) => errorOf(() => entry.group.leave(member, nowMs)));
+      const { group } = entry;
+      const results = members.map((member) => errorOf(() => group.leave(member, nowMs)));
+      // Otherwise the next coordinator would restore these members, and wait for their sessions.
+      const saved = group.kind === "consumer"
+        ? new Promise<Error | null>((resolve) => group.whenSaved(resolve))
+        : null;
       this.#afterChange(entry);
+      const error = await saved;
+      if (error !== null) throw error;
       return results;
     });
   }

@@ -5,6 +5,7 @@ import { NotLeaderError, OffsetOutOfRangeError } from "../../common/mod.ts";
 import { OFFSET_BYTES } from "./offsets/mod.ts";
 import type { TopicInfo } from "../../metadata/mod.ts";
 import type { JoinRequest } from "./classic_group.ts";
+import { encodeSubscription } from "./embedded_protocol.ts";
 import { NON_MEMBER } from "./group.ts";
 import { NAME_CHARS_MAX } from "./group_names.ts";
 import type { GroupProblem } from "./group_error.ts";
@@ -265,6 +266,18 @@ Deno.test("GroupCoordinator restores a consumer protocol group after a failover"
   assert.deepEqual(described!.members.map(({ partitions }) => partitions), [[["t", [0]]]]);
   const deleted = await pair.clock.settle(second!.deleteOffsets(null, "g", ["t", "other"]));
   assert.deepEqual([...deleted], ["t"]);
+});
+
+Deno.test("GroupCoordinator stores a classic member's leave from a consumer protocol group", async () => {
+  const pair = new Pair();
+  const [first, second] = pair.nodes.map(({ coordinator }) => coordinator);
+  await pair.clock.settle(first!.consumerHeartbeat("g", FIRST_BEAT));
+  const protocols = [{ name: "range", metadata: encodeSubscription({ topics: ["t"], owned: [] }) }];
+  const { memberId } = await pair.clock.settle(first!.join("g", { ...JOIN, protocols }));
+  await pair.clock.settle(first!.leave("g", [{ memberId, instanceId: null }]));
+  pair.moveTo(2);
+  const described = await pair.clock.settle(second!.describe(null, "g"));
+  assert.deepEqual(described!.members.map(({ id }) => id), ["m"]);
 });
 
 Deno.test("GroupCoordinator charges a regular expression to the user that sends it", async () => {

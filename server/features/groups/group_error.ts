@@ -29,6 +29,8 @@ export type GroupProblem =
   | "fencedEpoch"
   /** The partition was reassigned, or the member has a newer epoch. */
   | "staleEpoch"
+  /** The heartbeat may be from a connection that the member has given up. The client retries. */
+  | "possiblyDelayed"
   /** The instance id belongs to a member that hasn't left. */
   | "unreleasedInstance"
   | "unsupportedAssignor"

@@ -20,6 +20,7 @@ import { PLANTED_COMPACTION_BUGS } from "./compaction_bugs.ts";
 import { PLANTED_ERASURE_BUGS } from "./erasure_bugs.ts";
 import { PLANTED_FOLD_BUGS } from "./fold_bugs.ts";
 import { PLANTED_FORMAT_BUGS } from "./format_bugs.ts";
+import { PLANTED_GROUP_BUGS } from "./group_bugs.ts";
 import { PLANTED_INTEGER_BUGS } from "./integer_bugs.ts";
 import { PLANTED_RAFT_BUGS } from "./raft_bugs.ts";
 import { PLANTED_QUOTA_BUGS } from "./quota_bugs.ts";
@@ -115,6 +116,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_ZONE_READ_BUGS,
   ...PLANTED_COMPACTION_BUGS,
   ...PLANTED_FORMAT_BUGS,
+  ...PLANTED_GROUP_BUGS,
   ...PLANTED_INTEGER_BUGS,
   ...PLANTED_QUOTA_BUGS,
   ...PLANTED_TRUST_BUGS,

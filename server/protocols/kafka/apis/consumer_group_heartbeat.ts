@@ -40,7 +40,7 @@ export const ConsumerGroupHeartbeat = api({
     topicPartitions: { type: TOPIC_PARTITIONS, nullable: 0, default: null },
   },
   response: HEARTBEAT_RESPONSE,
-}, (request, { broker, client }) =>
+}, (request, { broker, client, connection }) =>
   outcomeOf(async () => {
     const { groupId, memberEpoch: epoch, rebalanceTimeoutMs, topicPartitions } = request;
     const result = await broker.groups.consumerHeartbeat(groupId, {
@@ -48,6 +48,7 @@ export const ConsumerGroupHeartbeat = api({
       instanceId: request.instanceId,
       clientId: client.id,
       clientHost: client.host,
+      connection,
       epoch,
       rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? null : rebalanceTimeoutMs,
       topics: request.subscribedTopicNames,

@@ -132,6 +132,7 @@ const GROUP_ERRORS: Readonly<Record<Exclude<GroupProblem, "unavailable">, ErrorN
   illegalGeneration: "ILLEGAL_GENERATION",
   fencedEpoch: "FENCED_MEMBER_EPOCH",
   staleEpoch: "STALE_MEMBER_EPOCH",
+  possiblyDelayed: "COORDINATOR_LOAD_IN_PROGRESS",
   unreleasedInstance: "UNRELEASED_INSTANCE_ID",
   unsupportedAssignor: "UNSUPPORTED_ASSIGNOR",
   invalidPattern: "INVALID_REGULAR_EXPRESSION",

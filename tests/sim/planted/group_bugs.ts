@@ -1,0 +1,32 @@
+/**
+ * Planted bugs (`planted/bugs.ts`) for the reconciliation of KIP-848 groups.
+ *
+ * @module
+ */
+
+import type { Edit, PlantedBug } from "./bugs.ts";
+
+function bug(rule: string, edit: Omit<Edit, "file">): PlantedBug {
+  const file = "server/features/groups/consumer_group.ts";
+  return { rule, edits: [{ file, ...edit }], scenario: "consumerGroups" };
+}
+
+/** The planted bugs of this file, by name. */
+export const PLANTED_GROUP_BUGS: Readonly<Record<string, PlantedBug>> = {
+  revocationWithdrawn: bug("a revocation is never withdrawn", {
+    from: "if (member.pendingRevocation.has(partition)) return true;",
+    to: "",
+  }),
+  revocationForgotten: bug("a new coordinator doesn't withdraw a revocation either", {
+    from: "group.#restoredEpoch = record.epoch;",
+    to: "",
+  }),
+  lostAssignmentNotRepeated: bug("a member that retries after a lost response is reconciled", {
+    from: "const partitions = new Set(assignmentOf(member));",
+    to: "const partitions = new Set(assignmentOf(member)).intersection(member.target);",
+  }),
+  delayedHeartbeatConfirms: bug("a delayed heartbeat doesn't confirm a later revocation", {
+    from: "if (hasReconnected) throw this.#possiblyDelayedError(member);",
+    to: "",
+  }),
+};
