@@ -9,8 +9,10 @@
  * A member receives a last attempt only while it holds no message from any node, and receives
  * nothing else until it acknowledges that attempt (rule Q23 in docs/internals/queue-rules.md).
  *
- * Each node counts the messages that it has delivered to a member. Nodes coordinate only for last
- * attempts:
+ * Each node tracks the leases that it has delivered to a member, because the partitions' leaders may
+ * be other nodes. A message counts as held until it is acknowledged, its own lease expires, or the
+ * session that acquired it ends. So a message that the member never acknowledges delays a last attempt
+ * by at most one lease duration. Nodes coordinate only for last attempts:
  *
  * 1. Node A acquires a last attempt, and sends a claim on the member to all other nodes.
  * 2. Each node pauses its deliveries to the member, and responds whether the member holds messages
@@ -24,13 +26,13 @@
  * @module
  */
 
-import type { Clock } from "../../../world/mod.ts";
+import { bisect, type Clock } from "../../../world/mod.ts";
 import { BoundedMap } from "../../common/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import { defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
-import { countOf } from "./delivery.ts";
 import type { AcquiredMessages } from "./queue_messages.ts";
 import type { Acknowledgement } from "./queue_state.ts";
+import type { Span } from "./queue_types.ts";
 
 /**
  * Maximum number of members that a node tracks: twice its share session limit. Eviction is in LRU
@@ -65,16 +67,19 @@ const ISOLATION_RPC = defineService("isolation", {
   status: rpc<{ key: string; isClaim: boolean }, MemberStatus>({ timeoutMs: CALL_MS_MAX }),
 });
 
+/** Consecutive messages that a member holds. */
+interface HeldSpan extends Span {
+  readonly topic: string;
+  readonly partition: number;
+  /** The time at which their lease expires. */
+  readonly untilMs: number;
+  readonly sessionEnded: AbortSignal | undefined;
+  /** Whether the span is a single message on its last attempt. */
+  readonly isLastAttempt: boolean;
+}
+
 interface Member {
-  session: string | undefined;
-  /**
-   * Number of unacknowledged messages. It is valid until `untilMs`, when the last of their leases
-   * expires.
-   */
-  held: number;
-  untilMs: number;
-  /** The last attempt that the member holds, if any. */
-  isolated: { topic: string; partition: number; offset: number } | null;
+  held: HeldSpan[];
   isClaimed: boolean;
   /** Claims by other nodes, keyed by node id. For `untilMs`, see {@link CLAIM_WAIT_MS_MAX}. */
   readonly claims: Map<number, { untilMs: number }>;
@@ -91,7 +96,7 @@ interface Round {
 export interface MemberFetch<R extends Round> {
   readonly queue: string;
   readonly holder: string;
-  readonly session: string | undefined;
+  readonly sessionEnded: AbortSignal | undefined;
   readonly leaseMs: number;
   /**
    * Acquires messages. With `isBusy`, the member holds other messages and must not receive a last
@@ -112,7 +117,7 @@ export interface MemberIsolationDeps {
 }
 
 /**
- * Owns the node's per-member message counts and claims. `Queues` calls it for share fetches and
+ * Owns the node's per-member leases and claims. `Queues` calls it for share fetches and
  * acknowledgements.
  */
 export class MemberIsolation {
@@ -129,8 +134,8 @@ export class MemberIsolation {
       const member = isClaim ? this.#findOrAdd(key) : this.#find(key);
       if (member === undefined) return IDLE;
       if (isClaim) member.claims.set(nodeId, { untilMs: Infinity });
-      const { held, isClaimed, isolated } = member;
-      return { isBusy: held > 0, isIsolated: isolated !== null, isClaimed };
+      const { held, isClaimed } = member;
+      return { isBusy: held.length > 0, isIsolated: isIsolated(member), isClaimed };
     },
   });
 
@@ -142,27 +147,27 @@ export class MemberIsolation {
     const key = keyOf(request.queue, request.holder);
     const tracked = this.#find(key);
     if (tracked !== undefined) {
-      // A new session implies that the leases of the previous one have ended.
-      if (tracked.session !== request.session) Object.assign(tracked, { held: 0, isolated: null });
-      if (tracked.isolated !== null) return null;
+      if (isIsolated(tracked)) return null;
       if (tracked.claims.size > 0 && await this.#isClaimedElsewhere(key, tracked)) return null;
       if (tracked.isClaimed && !await this.#claim(key)) return null;
     }
-    const isBusy = tracked !== undefined && tracked.held > 0;
+    const isBusy = tracked !== undefined && tracked.held.length > 0;
     const round = await request.take({ isBusy });
     const [first] = round.acquired;
     if (tracked !== undefined) tracked.isClaimed = round.isDeferred;
     if (first === undefined) return round.isDeferred ? null : round;
     const member = this.#findOrAdd(key);
-    member.session = request.session;
-    member.untilMs = this.#deps.clock.nowMs() + request.leaseMs;
-    for (const { spans } of round.acquired) member.held += countOf(spans);
+    const { sessionEnded } = request;
+    const untilMs = this.#deps.clock.nowMs() + request.leaseMs;
+    const isLastAttempt = first.deliveryMax === 1;
+    for (const { partition, spans, topic } of round.acquired) {
+      const lease = { topic, partition, untilMs, sessionEnded, isLastAttempt };
+      for (const { end, first } of spans) member.held.push({ ...lease, first, end });
+    }
     // A claim may have arrived during the acquisition. The claiming node was told that the member
     // is idle here.
     let mayDeliver = member.claims.size === 0;
-    if (mayDeliver && first.deliveryMax === 1) {
-      const { partition, spans, topic } = first;
-      member.isolated = { topic, partition, offset: spans[0]!.first };
+    if (mayDeliver && isLastAttempt) {
       mayDeliver = await this.#claim(key);
       member.isClaimed = !mayDeliver;
     }
@@ -183,18 +188,14 @@ export class MemberIsolation {
     const key = keyOf(queue, acks[0]!.holder);
     const member = this.#find(key);
     if (member === undefined) return;
-    const ended = acks.filter(({ action }) => action !== "renew");
-    const message = member.isolated;
-    if (ended.length < acks.length) member.untilMs = this.#deps.clock.nowMs() + leaseMs();
-    if (message === null) member.held = Math.max(0, member.held - countOf(ended));
-    else if (message.topic === topic && message.partition === partition) {
-      // An acknowledgement of any other message is late, and that message is no longer counted.
-      const isEnded = ended.some(({ end, first }) =>
-        first <= message.offset && message.offset < end
-      );
-      if (isEnded) Object.assign(member, { held: 0, isolated: null });
-    }
-    if (member.held === 0 && !member.isClaimed && member.claims.size === 0) {
+    const sorted = acks.toSorted((a, b) => a.first - b.first);
+    const renewedUntilMs = () => this.#deps.clock.nowMs() + leaseMs();
+    member.held = member.held.flatMap((span) =>
+      span.topic === topic && span.partition === partition
+        ? remainderOf(span, { acks: sorted, renewedUntilMs })
+        : span
+    );
+    if (member.held.length === 0 && !member.isClaimed && member.claims.size === 0) {
       this.#members.delete(key);
     }
   }
@@ -216,12 +217,12 @@ export class MemberIsolation {
   async #isClaimedElsewhere(key: string, member: Member): Promise<boolean> {
     const { clock, routes } = this.#deps;
     await Promise.all([...member.claims].map(async ([node, claim]) => {
-      const { isClaimed, isIsolated } = await this.#queryStatus(node, { key, isClaim: false });
+      const status = await this.#queryStatus(node, { key, isClaim: false });
       const nowMs = clock.nowMs();
       claim.untilMs = Math.min(claim.untilMs, nowMs + CLAIM_WAIT_MS_MAX);
       // If two nodes have claimed the member, the one with the lower id goes first.
       const goesFirst = member.isClaimed && routes.nodeId < node;
-      if (isIsolated || (isClaimed && !goesFirst && nowMs < claim.untilMs)) return;
+      if (status.isIsolated || (status.isClaimed && !goesFirst && nowMs < claim.untilMs)) return;
       // Keep a claim that the same node has made since the query. The response says nothing about
       // that claim.
       if (member.claims.get(node) === claim) member.claims.delete(node);
@@ -235,24 +236,49 @@ export class MemberIsolation {
 
   #find(key: string): Member | undefined {
     const member = this.#members.get(key);
-    if (member !== undefined && member.untilMs <= this.#deps.clock.nowMs()) {
-      Object.assign(member, { held: 0, isolated: null });
-    }
+    const nowMs = this.#deps.clock.nowMs();
+    const isHeld = ({ sessionEnded, untilMs }: HeldSpan) =>
+      untilMs > nowMs && !sessionEnded?.aborted;
+    if (member !== undefined) member.held = member.held.filter(isHeld);
     return member;
   }
 
   #findOrAdd(key: string): Member {
     const member = this.#find(key) ?? {
-      session: undefined,
-      held: 0,
-      untilMs: 0,
-      isolated: null,
+      held: [],
       isClaimed: false,
       claims: new Map(),
     };
     this.#members.renew(key, member);
     return member;
   }
+}
+
+function isIsolated({ held }: Member): boolean {
+  return held.some(({ isLastAttempt }) => isLastAttempt);
+}
+
+/** Returns the parts of a span that the member still holds after `acks`, which are sorted. */
+function remainderOf(
+  span: HeldSpan,
+  { acks, renewedUntilMs }: { acks: readonly Acknowledgement[]; renewedUntilMs: () => number },
+): HeldSpan[] {
+  const parts: HeldSpan[] = [];
+  let next = span.first;
+  let index = bisect(acks.length, (at) => acks[at]!.end <= span.first);
+  for (; index < acks.length && acks[index]!.first < span.end; index++) {
+    const ack = acks[index]!;
+    const first = Math.max(ack.first, next);
+    const end = Math.min(ack.end, span.end);
+    if (end <= first) continue;
+    if (next < first) parts.push({ ...span, first: next, end: first });
+    next = end;
+    if (ack.action === "renew") {
+      parts.push({ ...span, first, end, untilMs: renewedUntilMs() });
+    }
+  }
+  if (next < span.end) parts.push({ ...span, first: next });
+  return parts;
 }
 
 function keyOf(queue: string, holder: string): string {

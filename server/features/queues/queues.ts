@@ -126,6 +126,8 @@ export interface TakeRequest
    * Any of these signals cancels the request. Messages that it has already acquired are released.
    */
   readonly signals: readonly AbortSignal[];
+  /** Aborts when the share session ends, and with it the leases that it has acquired. */
+  readonly sessionEnded?: AbortSignal;
 }
 
 /** The messages that a worker has acquired from one partition. */
@@ -366,13 +368,13 @@ export class Queues implements QueueApi {
    */
   async #takeShared(request: TakeRequest) {
     const { clock, isolation } = this.#deps;
-    const { holder, queue, session } = request;
+    const { holder, queue, sessionEnded } = request;
     const leaseMs = request.leaseMs ?? this.#leaseMsOf(queue);
     for (const waitMs of ISOLATION_WAITS_MS) {
       const round = await isolation.take({
         queue,
         holder,
-        session,
+        sessionEnded,
         leaseMs,
         take: (options) => this.#takeOnce(request, options),
         giveBack: (acquired) => this.giveBack(request, acquired),

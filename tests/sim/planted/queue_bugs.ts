@@ -119,8 +119,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "prefetching share consumer",
     of: ISOLATION_TEST,
     file: ISOLATION,
-    from: "if (tracked.isolated !== null) return null;",
-    to: "tracked.held = 0;",
+    from: "if (isIsolated(tracked)) return null;",
+    to: "tracked.held = [];",
   }),
   isolationIsLocal: tested("Q23: a last attempt is isolated across all nodes", {
     name: "one at a time",

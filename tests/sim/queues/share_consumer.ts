@@ -13,6 +13,7 @@ import { QUEUE, type setUp } from "./directed.ts";
 const FETCH_WAIT_MS = 100;
 const ACCEPT = 1;
 const RELEASE = 2;
+const RENEW = 4;
 
 /** A message that the consumer has fetched. */
 export interface ShareJob {
@@ -133,12 +134,18 @@ export class ShareConsumer {
         groupId: QUEUE.queue,
         memberId,
         shareSessionEpoch: session.epoch++,
+        isRenewAck: type === RENEW,
         topics: [{ topicId, partitions }],
       })
     );
     session.lastRequest = response;
     const { responses } = await this.#cluster.clock.settle(response);
     return responses[0]?.partitions[0]?.errorCode === 0;
+  }
+
+  /** Renews the lease of a message. Returns whether the node confirmed that. */
+  renew(job: ShareJob): Promise<boolean> {
+    return this.#acknowledge(job, RENEW);
   }
 
   /** Closes the connections without closing the sessions. */

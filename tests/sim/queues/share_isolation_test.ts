@@ -6,6 +6,7 @@ import { ShareConsumer, type ShareJob } from "./share_consumer.ts";
 
 const JOBS = 24;
 const IDLE_MS = 3000;
+const LEASE_MS = 15_000;
 /**
  * Handler durations in milliseconds, used round-robin. Prefetched messages arrive before or after a
  * handler ends.
@@ -126,3 +127,54 @@ Deno.test("An idle share consumer gets the last attempts of three nodes one at a
   }
   cluster.finish();
 });
+
+/**
+ * Returns a member that holds all jobs but one. It has released that one, whose next attempt is the
+ * last.
+ */
+async function withLastAttempt(seed: string, nodes: number) {
+  const cluster = await withJobs(seed, { nodes, partitions: 3 });
+  await cluster.configure("share.delivery.count.limit", "2");
+  await cluster.configure("share.record.lock.duration.ms", `${LEASE_MS}`);
+  const consumer = await ShareConsumer.connect(cluster, "member");
+  const jobs: ShareJob[] = [];
+  while (jobs.length < JOBS) jobs.push(...await consumer.poll(IDLE_MS));
+  const [failed, ...held] = jobs;
+  await consumer.release(failed!);
+  return { cluster, consumer, held, failed: failed! };
+}
+
+for (const nodes of [1, 3]) {
+  Deno.test(`A share consumer that opens a new session holds nothing of the old one (${nodes} nodes)`, async () => {
+    const { cluster, failed } = await withLastAttempt("new session", nodes);
+    // The old connections stay open, as behind a proxy that has reset only the client's side.
+    const reconnected = await ShareConsumer.connect(cluster, "member");
+    const attempts: ShareJob[] = [];
+    while (attempts.length < JOBS) {
+      const jobs = await reconnected.poll(IDLE_MS);
+      assert.equal(jobs.length, 1);
+      assert.ok(await reconnected.accept(jobs[0]!));
+      attempts.push(jobs[0]!);
+    }
+    assert.ok(attempts.some((job) => isSameJob(job, failed)));
+    cluster.finish();
+  });
+
+  Deno.test(`A record that a share consumer never acknowledges is held only for its own lease (${nodes} nodes)`, async () => {
+    const { cluster, consumer, failed, held } = await withLastAttempt("forgotten", nodes);
+    // It forgets the first job, and works on the second beyond the end of the first one's lease.
+    const [, slow, ...others] = held;
+    for (const job of others) assert.ok(await consumer.accept(job));
+    for (let renewals = 0; renewals < 3; renewals++) {
+      assert.deepEqual(await consumer.poll(LEASE_MS / 2), []);
+      assert.ok(await consumer.renew(slow!));
+    }
+    assert.ok(await consumer.accept(slow!));
+    assert.deepEqual(await consumer.poll(IDLE_MS), [{ ...failed, attempt: 2 }]);
+    cluster.finish();
+  });
+}
+
+function isSameJob(a: ShareJob, b: ShareJob): boolean {
+  return a.partition === b.partition && a.offset === b.offset;
+}

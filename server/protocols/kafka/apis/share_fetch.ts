@@ -308,19 +308,20 @@ async function take(
     holder: session.memberId,
     isPortable: false,
     session: session.id,
+    sessionEnded: session.ended.signal,
     count: maxRecords,
     leaseMs: null,
     waitMs: Math.min(maxWaitMs, WAIT_MS_MAX),
     worker: `${call.client.id} at ${call.client.host}`.slice(-100),
     bytesMax: () => call.memory.responses.limitOf(Math.min(maxBytes, READ_BYTES_MAX)),
-    signals: [disconnected.signal],
+    signals: [disconnected.signal, session.ended.signal],
     onBorrowed: call.onSent,
   });
   // The response waits for both operations, and the member may disconnect in the meantime.
   const done = Promise.allSettled([taking, acknowledged]).then(() => {});
   await call.wait({ done, cancel: () => disconnected.abort() });
   try {
-    if (disconnected.signal.aborted) {
+    if (disconnected.signal.aborted || session.ended.signal.aborted) {
       const taker = { queue: session.groupId, holder: session.memberId };
       return await call.broker.queues.giveBack(taker, await taking);
     }

@@ -1,7 +1,8 @@
 /**
  * Share sessions (KIP-932): the partitions that a member fetches through this node. A session is
  * closed with the connection that opened it, and its acquired records are released, because the
- * member may have crashed.
+ * member may have crashed. The same happens when the member opens a new session, because it may
+ * have missed a response with records.
  *
  * @module
  */
@@ -54,6 +55,8 @@ export class ShareSession {
   /** The partitions in which the session may hold acquired records, by topic name. */
   readonly #held: Map<string, Set<number>> = new Map();
 
+  /** Aborts when the session ends, so that a fetch that still waits acquires nothing more. */
+  readonly ended: AbortController = new AbortController();
   #id: string | null = null;
 
   /** @param broker The broker that served the session's last request. */
@@ -89,12 +92,13 @@ export class ShareSession {
   }
 
   /**
-   * Releases all records that this session has acquired. It never throws: if a release fails, the
+   * Ends the session, and releases all records that it has acquired. It never throws: if a release fails, the
    * acquisition lock expires instead. Each release counts as a delivery attempt, unless the member
    * has closed the session itself (`isGraceful`).
    */
   async releaseAll({ isGraceful }: { isGraceful: boolean }): Promise<void> {
     const { broker, groupId: queue } = this;
+    this.ended.abort();
     await Promise.allSettled(
       [...this.#held].flatMap(([topic, indexes]) =>
         [...indexes].map(async (partition) =>
@@ -148,10 +152,8 @@ export class ShareSessions {
     const key = JSON.stringify([user, groupId, memberId]);
     const entry = this.#all.get(key);
     if (epoch === INITIAL_EPOCH) {
-      return this.#open(
-        { key, user },
-        entry?.session ?? new ShareSession(groupId, memberId, broker),
-      );
+      entry?.session.releaseAll({ isGraceful: false });
+      return this.#open({ key, user }, new ShareSession(groupId, memberId, broker));
     }
     if (entry === undefined) {
       throw new KafkaError(
@@ -201,8 +203,6 @@ export class ShareSessions {
         `user ${user} has reached its limit of ${sessionCount} share sessions on this node`;
       throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
     }
-    session.epoch = 1;
-    session.partitions.clear();
     this.#all.set(key, { session, owner: this, user });
     this.#own.add(key);
     return session;
