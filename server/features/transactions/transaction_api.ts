@@ -30,8 +30,8 @@ export interface TransactionOffsets {
   /** The user whose memory quota a new group is charged to. */
   readonly owner?: string;
   /**
-   * Whether the producer predates KIP-890, so that the transaction must already be open. Default:
-   * false.
+   * Whether the producer predates KIP-890, so that it must have sent AddOffsetsToTxn in the open
+   * transaction. That request is a call without this flag, and without offsets. Default: false.
    */
   readonly isOldProtocol?: boolean;
 }

@@ -19,6 +19,7 @@ import {
   type BackgroundJobs,
   ConcurrentTransactionsError,
   InvalidTimeoutError,
+  InvalidTransactionStateError,
   LimitExceededError,
   OffsetMismatchError,
   type PartitionWithEpoch,
@@ -146,6 +147,11 @@ class Term {
   retries: (() => void)[] = [];
   /** Ids whose transaction has completed, but whose last record doesn't reflect that yet. */
   readonly unsaved: Set<string> = new Set();
+  /**
+   * Ids whose open transaction has had no AddOffsetsToTxn. That request isn't persisted, so the set
+   * omits the transactions that began before this term, and their offsets are always accepted.
+   */
+  readonly withoutOffsets: Set<string> = new Set();
 
   constructor(deps: IdTableDeps) {
     this.ids = new IdTable(deps);
@@ -158,6 +164,7 @@ class Term {
   onDiscarded(name: string): void {
     const id = this.ids.loaded(name);
     this.ids.openShares.release(name);
+    this.withoutOffsets.delete(name);
     if (id?.isIdle === false) this.ids.openShares.add(id, id.saved.partitions.values());
   }
 }
@@ -278,7 +285,9 @@ export class TransactionCoordinator implements TransactionApi {
       const before = id.saved.partitions.size;
       id.validateProducer(producer);
       openShares.requireCapacity(id, partitions);
+      const wasIdle = id.isIdle;
       const transaction = id.add(producer, { partitions }, now);
+      if (wasIdle) this.#term.withoutOffsets.add(id.name);
       openShares.add(id, partitions);
       const markerBytes = MARKER_BYTES * (id.saved.partitions.size - before);
       this.#deps.storageQuotas.charge(id.saved.owner, "state", markerBytes);
@@ -295,7 +304,7 @@ export class TransactionCoordinator implements TransactionApi {
     if (offsets.length > 0 && commits.length === 0) return found;
     const conditions = offsets.filter(({ from }) => from !== undefined);
     const errors = await this.#change(producer.transactionalId, (id, now) => {
-      if (isOldProtocol) id.requireOpen(producer, null);
+      if (isOldProtocol) this.#requireAddedOffsets(id, producer);
       else id.validateProducer(producer);
       // Validate synchronously with the append, so that the partition's next consumer sees the
       // offset as pending.
@@ -312,6 +321,7 @@ export class TransactionCoordinator implements TransactionApi {
         return { groupId, partition, topicEpoch, storedAt, value };
       });
       id.add(producer, { offsets: pending }, now);
+      this.#term.withoutOffsets.delete(id.name);
       this.#writer.addPendingOffsets(groupId, now.offset);
       // The id's owner pays for its records, but may be another user without a quota. So charge the
       // caller too.
@@ -327,6 +337,20 @@ export class TransactionCoordinator implements TransactionApi {
     if (conditions.length > 0) await this.#validateCommittedOffsets(groupId, conditions);
     let next = 0;
     return found.map((each) => each instanceof Error ? each : errors[next++] ?? null);
+  }
+
+  /**
+   * Verifies that a producer that predates KIP-890 has sent AddOffsetsToTxn in its open transaction.
+   *
+   * ⛔ Its epoch is the same in all its transactions. Without this check, a delayed TxnOffsetCommit
+   * of an aborted transaction would commit with any later one, and the group would skip that input.
+   */
+  #requireAddedOffsets(id: TransactionalId, producer: ProducerEpoch): void {
+    id.requireOpen(producer, null);
+    if (!this.#term.withoutOffsets.has(id.name)) return;
+    throw new InvalidTransactionStateError(
+      `the producer of ${id.name} has not sent AddOffsetsToTxn in its transaction`,
+    );
   }
 
   #requireNoPendingOffsets(
@@ -661,8 +685,10 @@ export class TransactionCoordinator implements TransactionApi {
     id.onWritten();
     term.ids.put(id);
     term.unsaved.delete(name);
-    if (state !== "open") term.deadlinesMs.delete(name);
-    else if (!isSameTransaction) {
+    if (state !== "open") {
+      term.deadlinesMs.delete(name);
+      term.withoutOffsets.delete(name);
+    } else if (!isSameTransaction) {
       term.deadlinesMs.set(name, this.#deps.clock.nowMs() + timeoutMs - openMs);
     }
     if (id.isEnding) {

@@ -10,6 +10,7 @@ import { MEMORY_SCRATCH, type ScratchFile, silentLogger, sleep } from "../../../
 import {
   ConcurrentTransactionsError,
   InvalidTimeoutError,
+  InvalidTransactionStateError,
   LimitExceededError,
   NotLeaderError,
   OffsetMismatchError,
@@ -470,6 +471,28 @@ Deno.test("TransactionCoordinator rejects offsets from an unknown group member",
   const added = world.coordinator.addOffsets(await world.init(), { groupId: "g", member, offsets });
   await assert.rejects(world.clock.settle(added), { problem: "illegalGeneration" });
   assert.equal(await world.stateOf(), "empty");
+});
+
+Deno.test("TransactionCoordinator requires AddOffsetsToTxn in each transaction of the old protocol", async () => {
+  const world = new World();
+  const producer = await world.open();
+  const request = { groupId: "g", member: null, offsets: [] };
+  const addOffsets = () => world.clock.settle(world.coordinator.addOffsets(producer, request));
+  const commitOffsets = () => {
+    const offsets = [{ partition: "t", offset: 1, leaderEpoch: -1, metadata: "" }];
+    const old = { ...request, offsets, isOldProtocol: true };
+    return world.clock.settle(world.coordinator.addOffsets(producer, old));
+  };
+  await addOffsets();
+  assert.deepEqual(await commitOffsets(), [null]);
+  await world.clock.settle(
+    world.coordinator.end(producer, { isCommit: false, isOldProtocol: true }),
+  );
+  await world.clock.settle(world.coordinator.addPartitions(producer, ["t"]));
+  await assert.rejects(commitOffsets(), InvalidTransactionStateError);
+  await addOffsets();
+  world.restart();
+  assert.deepEqual(await commitOffsets(), [null], "a failover between the two requests");
 });
 
 Deno.test("A stale TransactionCoordinator serves no request from memory", async () => {

@@ -596,20 +596,29 @@ export const INTENDED: readonly Intended[] = [
     ),
   },
   {
-    request: "Offsets in a transaction",
-    kafka: "Requires AddOffsetsToTxn, and lists `__consumer_offsets`",
-    walrus: "Accepts them in any open transaction, and lists no such partition",
+    request: "DescribeTransactions for a transaction with offsets",
+    kafka: "Lists a partition of `__consumer_offsets`",
+    walrus: "Lists no such partition",
     reason: "The decision and its offsets are one append.",
+    matches: like(/DescribeTransactions topics: .*__consumer_offsets.*, absent/),
+  },
+  {
+    request: "TxnOffsetCommit before KIP-890, without an AddOffsetsToTxn for its group",
+    kafka: "`INVALID_TXN_STATE`, unless an added group has the same coordinator partition",
+    walrus: "The same, with one such partition. Accepts it if the transaction began before a " +
+      "coordinator failover",
+    reason: "AddOffsetsToTxn isn't stored. After a failover, a delayed request of an aborted " +
+      "transaction can join the open one.",
     matches: either(
       like(
         /TxnOffsetCommit error: INVALID_TXN_STATE, (NONE|OFFSET_METADATA_TOO_LARGE)/,
-        ({ version }) => version === "oldest",
+        ({ history, version }) =>
+          version === "oldest" && /AddOffsetsToTxn|TxnOffsetCommit newest/.test(history),
       ),
       like(
         /TxnOffsetCommit partitions: absent, .*/,
         ({ request, version }) => version === "oldest" && repeatsPartition(request),
       ),
-      like(/DescribeTransactions topics: .*__consumer_offsets.*, absent/),
     ),
   },
   {
