@@ -304,6 +304,17 @@ Deno.test("ConsumerGroup accepts a confirmation only on the connection of the la
   assert.deepEqual(scene.shares(), { a: "01", b: "23" });
 });
 
+Deno.test("ConsumerGroup doesn't take a static member's delayed join for a revocation", () => {
+  const scene = new Scene();
+  const join = { instanceId: "i", epoch: JOIN_EPOCH, owned: [], topics: ["logs"] };
+  scene.beat("a", { ...join, connection: Symbol("current") });
+  scene.beat("b");
+  const late = { ...join, rebalanceTimeoutMs: REBALANCE_MS, connection: Symbol("old") };
+  assert.equal(scene.beat("a", late), "possiblyDelayed");
+  scene.beat("b");
+  assert.deepEqual(scene.shares(), { a: "0123", b: "" });
+});
+
 Deno.test("ConsumerGroup removes members that miss heartbeats or don't revoke partitions", () => {
   const scene = new Scene();
   scene.beat("a");

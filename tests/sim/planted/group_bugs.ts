@@ -17,10 +17,14 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (member.pendingRevocation.has(partition)) return true;",
     to: "",
   }),
-  revocationForgotten: bug("a new coordinator doesn't withdraw a revocation either", {
-    from: "group.#restoredEpoch = record.epoch;",
-    to: "",
-  }),
+  revocationForgotten: {
+    ...bug("a new coordinator doesn't withdraw a revocation either", {
+      from: "group.#restoredEpoch = record.epoch;",
+      to: "",
+    }),
+    // Only about one seed in sixty has a failover at the right moment.
+    test: { file: "server/features/groups/consumer_group_test.ts", filter: "behind at a failover" },
+  },
   lostAssignmentNotRepeated: bug("a member that retries after a lost response is reconciled", {
     from: "const partitions = new Set(assignmentOf(member));",
     to: "const partitions = new Set(assignmentOf(member)).intersection(member.target);",
