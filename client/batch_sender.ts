@@ -69,7 +69,7 @@ export class BatchSender {
     // Node 20 has no `Promise.withResolvers`.
     return new Promise((resolve, reject) => {
       const count = queue.waiting.push({ ...attempt, resolve, reject, queuedMs });
-      if (count === 1) queueMicrotask(() => this.#drain(queue));
+      if (count === 1) void Promise.resolve().then(() => this.#drain(queue));
     });
   }
 

@@ -9,6 +9,7 @@ import { type Address, type Connection, type Network, NetworkError } from "../wo
 import { canDialIp, decryptIdentity, TlsDialer } from "../world/real/outbound_tls.ts";
 import { resolveHost } from "../world/real/resolve_host.ts";
 import { connectSocket } from "../world/real/socket_connection.ts";
+import { clearTimeout, setTimeout } from "../world/real/timers.ts";
 
 /** Maximum number of received bytes to buffer before applying backpressure. */
 const UNREAD_BYTES_MAX = 256 * 1024;

@@ -245,7 +245,7 @@ class PartitionProducer {
   add(call: Call): void {
     this.#waiting.push(call);
     // Defer to a microtask, so that calls from the same event loop turn share a batch.
-    if (!this.#isSending) queueMicrotask(() => this.#sendAll());
+    if (!this.#isSending) void Promise.resolve().then(() => this.#sendAll());
     this.#isSending = true;
   }
 

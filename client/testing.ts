@@ -12,6 +12,7 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { ownUrl } from "../world/own_url.ts";
+import { clearTimeout, setTimeout } from "../world/real/timers.ts";
 
 /**
  * A shell script that runs a node until the script's stdin closes, and then deletes the node's

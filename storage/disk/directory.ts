@@ -19,6 +19,7 @@ import {
 } from "../../world/mod.ts";
 import { IS_NODE } from "../../world/real/mod.ts";
 import type { Shim } from "../../ffi/mod.ts";
+import { setImmediate } from "../../world/real/timers.ts";
 import { CHECKPOINT_NAMES, isCheckpoint, isLostSector } from "../layout/mod.ts";
 import { type Crc32c, crc32cByTables } from "../common/mod.ts";
 import {

@@ -10,6 +10,7 @@
  */
 
 import fs from "node:fs";
+import { setTimeout } from "../../world/real/timers.ts";
 import { isMissing } from "./calls.ts";
 import { type LockableFile, openLockable } from "./lockable_file.ts";
 

@@ -9,6 +9,7 @@
 
 import fs from "node:fs";
 import { DiskError } from "../../world/mod.ts";
+import { clearInterval, setInterval } from "../../world/real/timers.ts";
 import type { FileId, OpenFile } from "./open_file.ts";
 
 /** Interval between checks, in milliseconds. */

@@ -34,6 +34,7 @@ import {
   type DiskRead,
   type DiskWrite,
 } from "../../world/mod.ts";
+import { monotonicMs, setImmediate } from "../../world/real/timers.ts";
 import { AdaptiveWait } from "./adaptive_wait.ts";
 import { openDescriptor } from "./calls.ts";
 import { DirectoryDisk, type DirectoryDiskOptions } from "./directory.ts";
@@ -179,7 +180,7 @@ export class NativeDisk extends DirectoryDisk implements Disk {
     this.#mayBlock = options.mayBlock ?? false;
     this.#addReader(options.readRing);
     const clock = {
-      nowMs: () => performance.now(),
+      nowMs: monotonicMs,
       soon: (task: () => void) => {
         setImmediate(task);
       },
@@ -217,7 +218,7 @@ export class NativeDisk extends DirectoryDisk implements Disk {
 
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     onCommitStarted(syncs);
-    this.#lastCommitMs = performance.now();
+    this.#lastCommitMs = monotonicMs();
     const isSmall = syncs.length === 0 && lengthOf(writes) <= MAIN_THREAD_COMMIT_BYTES_MAX;
     if (isSmall && this.#mayBlock) return this.#runCached(writes);
     if (this.#inlineCommits === null || !this.#useDirect) return this.#runThreaded(writes, syncs);
@@ -302,7 +303,7 @@ export class NativeDisk extends DirectoryDisk implements Disk {
 
   #admitReads(): void {
     const hasCommits = this.#inFlightWrites !== null ||
-      performance.now() - this.#lastCommitMs < COMMITS_EXPECTED_MS;
+      monotonicMs() - this.#lastCommitMs < COMMITS_EXPECTED_MS;
     const bytesMax = hasCommits ? READ_IN_FLIGHT_BYTES_MAX : Infinity;
     while (this.#heldReads.length > 0 && this.#admittedBytes < bytesMax) {
       const { admit, lengthBytes } = this.#heldReads.shift()!;

@@ -296,12 +296,13 @@ export class Cycle {
  * log's end.
  */
 export function rejectLater(waiter: AppendWaiter, error: Error): void {
-  queueMicrotask(() => waiter.reject(error));
+  // Not `queueMicrotask`, which Jest's and Sinon's fake timers replace.
+  void Promise.resolve().then(() => waiter.reject(error));
 }
 
 /** Resolves an empty append asynchronously. */
 export function resolveLater(waiter: AppendWaiter, position: number): void {
-  queueMicrotask(() => waiter.resolve(position));
+  void Promise.resolve().then(() => waiter.resolve(position));
 }
 
 /**

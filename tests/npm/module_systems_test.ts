@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { buildNpmPackages, LIBRARY_PACKAGE } from "../../packaging/npm/mod.ts";
 import { Project } from "./project.ts";
 
-const TOOLS = "jest@30.5.2 esbuild@0.28.2 publint@0.3.25 @arethetypeswrong/cli@0.18.5";
+const TOOLS =
+  "jest@30.5.2 vitest@3.2.4 sinon@21.0.0 esbuild@0.28.2 publint@0.3.25 @arethetypeswrong/cli@0.18.5";
 const IMPORTS = { Walrus: "", WalrusClient: "/client", startWalrus: "/testing" };
 const USE = `async function use() {
   const node = await startWalrus();
@@ -39,8 +40,64 @@ Deno.test("Default Jest runs a node, the client and the log", async () => {
   const imports = importsAs((name, from) => `const { ${name} } = require("${from}")`);
   const test = `test("runs", () => expect(use()).resolves.toBe('{"n":1}'), 120000)`;
   project.write("a.test.js", `${imports}; ${USE}; ${test}`);
-  await project.run("jest");
+  await project.run("jest a.test");
 });
+
+/** By framework: the file and the command of a test, and how it installs and removes fake timers. */
+const FAKE_TIMERS = {
+  Jest: {
+    file: "fake.test.js",
+    command: "jest fake",
+    setUp: "",
+    install: "jest.useFakeTimers()",
+    restore: "jest.useRealTimers()",
+  },
+  Vitest: {
+    file: "fake.vitest.test.mjs",
+    command: "vitest run fake.vitest",
+    setUp: 'import { test, vi } from "vitest"',
+    install: "vi.useFakeTimers()",
+    restore: "vi.useRealTimers()",
+  },
+  Sinon: {
+    file: "sinon.cjs",
+    command: "node sinon.cjs",
+    setUp: 'const { test } = require("node:test"), sinon = require("sinon")',
+    // Node.js's own sockets hang if `nextTick` is fake.
+    install: `sinon.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "setInterval",
+      "clearInterval", "setImmediate", "Date", "hrtime", "performance", "queueMicrotask"] })`,
+    restore: "sinon.restore()",
+  },
+  "node:test": {
+    file: "mock.cjs",
+    command: "node mock.cjs",
+    setUp: 'const { mock, test } = require("node:test")',
+    install: "mock.timers.enable()",
+    restore: "mock.timers.reset()",
+  },
+};
+
+for (const [name, { command, file, install, restore, setUp }] of Object.entries(FAKE_TIMERS)) {
+  Deno.test(`A node, the client and the log run under the fake timers of ${name}`, async () => {
+    const imports = importsAs((each, from) =>
+      file.endsWith(".mjs")
+        ? `import { ${each} } from "${from}"`
+        : `const { ${each} } = require("${from}")`
+    );
+    // The shared log outlives the fake timers. Its large entry needs a new data file.
+    const test = `test("runs", ${name === "Jest" ? "" : "{ timeout: 120000 }, "}async () => {
+      const log = await Walrus.open({ dataDir: "shared-" + process.pid, fsync: { ms: 5 } });
+      const work = async () => {
+        await log.appendForTopic("t", new Uint8Array(3e6));
+        await log.batchAppendForTopic("t", []);
+        for (let i = 0; i < 50; i++) await log.appendForTopic("t", "a").then(() => log.readNext("t"));
+      };
+      ${install}; await work(); await use(); ${restore}; await work(); await log.close();
+    }${name === "Jest" ? ", 120000" : ""})`;
+    project.write(file, `${setUp}; ${imports}; ${USE}; ${test}`);
+    await project.run(command);
+  });
+}
 
 for (const [flags, file] of [["", "bundle.js"], ["--format=esm", "bundle.mjs"]]) {
   Deno.test(`esbuild's ${file} runs a node, the client and the log`, async () => {

@@ -6,9 +6,9 @@
 
 import type { Timer } from "../event_loop.ts";
 import { Scheduler } from "../scheduler.ts";
-import { setImmediate } from "node:timers";
 import type { Clock } from "../clock.ts";
 import { readTextOrNull } from "./system_files.ts";
+import { clearTimeout, monotonicMs, setImmediate, setTimeout } from "./timers.ts";
 
 /** Maximum timer delay, in milliseconds. The runtime fires a longer timer immediately. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
@@ -21,7 +21,7 @@ export class RealClock implements Clock {
   readonly scheduler: Scheduler = new Scheduler(this);
 
   nowMs(): number {
-    return performance.now();
+    return monotonicMs();
   }
 
   wallMs(): number {

@@ -22,6 +22,7 @@ import {
 } from "./server_certificates.ts";
 import { CLOSED_EARLY, NO_TLS, type TlsOptions } from "./socket_connection.ts";
 import { networkErrorFrom } from "./tcp_network.ts";
+import { clearTimeout, setTimeout } from "./timers.ts";
 
 /**
  * Resolves when the server is verified. `timeoutMs` includes the handshake.

@@ -14,6 +14,7 @@ import {
   networkErrorOf,
 } from "../network.ts";
 import { pinErrorOf, tolerateMalformedChains } from "./server_certificates.ts";
+import { clearTimeout, setTimeout } from "./timers.ts";
 
 /**
  * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop
