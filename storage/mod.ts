@@ -15,7 +15,7 @@ export { DEFAULT_LIMITS, type StorageLimits, WRITABLE_LOG_ID_MAX } from "./layou
 export { type LogStoreOptions, type LogStoreWorld, openLogStore } from "./open_log_store.ts";
 export * from "./common/record_batch.ts";
 export * from "./reading/located_frames.ts";
-export { isStoreFile } from "./layout/store_files.ts";
+export { IDENTITY_FILES, isStoreFile } from "./layout/store_files.ts";
 export * from "./common/types.ts";
 export {
   type BadFrame,

@@ -4,13 +4,17 @@
  * @module
  */
 
+import { existsSync } from "node:fs";
 import { basename, join, relative, resolve } from "node:path";
 import { IDENTITY_FILES } from "../../server/mod.ts";
 import { LOCK_FILE } from "../../storage/disk/directory_lock.ts";
 import { hasIndex, makeDirectory } from "../../storage/disk/mod.ts";
 import { TEMPORARY_SUFFIX } from "../../storage/disk/small_files.ts";
-import { isStoreFile } from "../../storage/mod.ts";
+import { ownerOf } from "../../storage/library/directory_owner.ts";
+import { ForeignDirectoryError, isStoreFile } from "../../storage/mod.ts";
 import { FailureError } from "./exit.ts";
+import { OWNER_SOCKET_NAME } from "./owner_socket.ts";
+import { OWNER_TOKEN_NAME } from "./owner_token.ts";
 
 /** The configured and the active mount tables. See fstab(5) and proc_pid_mountinfo(5). */
 const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mountinfo" };
@@ -20,14 +24,15 @@ const MOUNT_TABLES = { configured: "/etc/fstab", mounted: "/proc/self/mountinfo"
  * it. A directory that no node has used yet is rejected if it contains unrelated files, or if its
  * disk is in `fstab` but not mounted.
  *
- * @throws {FailureError}
+ * @throws {FailureError | ForeignDirectoryError}
  */
 export async function prepareDataDirectory(
   dataDir: string,
   logFiles: readonly (string | null)[],
   mountTables: typeof MOUNT_TABLES = MOUNT_TABLES,
 ): Promise<void> {
-  const unmountedPath = await isUsed(dataDir)
+  await rejectLibraryDirectory(dataDir);
+  const unmountedPath = existsSync(join(dataDir, LOCK_FILE)) || await isUsed(dataDir)
     ? undefined
     : await findUnmounted(dataDir, mountTables);
   if (unmountedPath !== undefined) {
@@ -57,6 +62,20 @@ export async function prepareDataDirectory(
 }
 
 /**
+ * ⛔ Rejects a directory of the embedded library. A restore would keep none of its entries.
+ *
+ * @throws {ForeignDirectoryError}
+ */
+export async function rejectLibraryDirectory(dataDir: string): Promise<void> {
+  // If the directory is in use, the caller fails to lock it, and reports that.
+  if (await ownerOf(dataDir).catch(() => null) !== "library") return;
+  throw new ForeignDirectoryError(
+    `${dataDir} contains a log of the embedded library, and no node's data. Nothing was changed. ` +
+      "Open it with Walrus.open(), or print its entries with walrus dump. For a node, choose another directory",
+  );
+}
+
+/**
  * After root has run a command in the data directory, changes the owner of the node's files to the
  * directory's owner, because the node runs as that user. ⛔ Other files keep their owner: the
  * directory may also contain root's keys or scripts.
@@ -79,8 +98,7 @@ function isNodeFile(name: string): boolean {
 
 /**
  * Returns the name of a file in the data directory that doesn't belong to Walrus. Returns
- * `undefined` if there is none, or if a node has used the directory before. Such use shows in the
- * lock file or, since some backup tools skip empty files, in the log store's index.
+ * `undefined` if there is none, or if a node has used the directory before.
  */
 async function findUnexpectedFile(
   dataDir: string,
@@ -93,14 +111,17 @@ async function findUnexpectedFile(
     return undefined; // missing or unreadable; opening the log store reports the reason
   }
   const isExpectedFile = (name: string) =>
-    name.startsWith(".") || name === "lost+found" || logNames.includes(name) || isNodeFile(name);
+    name.startsWith(".") || name === "lost+found" || logNames.includes(name) ||
+    isNodeFile(basename(name, TEMPORARY_SUFFIX)) ||
+    // A first start that failed leaves these beside its lock file.
+    (names.includes(LOCK_FILE) && [OWNER_SOCKET_NAME, OWNER_TOKEN_NAME].includes(name));
   const unexpectedFile = names.find((name) => !isExpectedFile(name));
   return unexpectedFile === undefined || await isUsed(dataDir) ? undefined : unexpectedFile;
 }
 
-/** Returns whether a node has used the directory. */
+/** Returns whether a node has used the directory. `LOCK` is no proof: other programs have one too. */
 async function isUsed(dataDir: string): Promise<boolean> {
-  return await Deno.stat(join(dataDir, LOCK_FILE)).then(() => true, () => hasIndex(dataDir));
+  return await hasIndex(dataDir) || await ownerOf(dataDir) === "node";
 }
 
 /** Returns the configured mount point that contains the directory, if it is not mounted. */

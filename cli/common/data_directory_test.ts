@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { IDENTITY_FILES } from "../../server/mod.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import { openLogStore } from "../../storage/mod.ts";
+import { openIdentity } from "../../server/cluster/membership/identity.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import { chownToDirectoryOwner, prepareDataDirectory } from "./data_directory.ts";
 import { inFolder, skippable } from "../../tests/helpers/world/mod.ts";
@@ -26,6 +27,7 @@ Deno.test("prepareDataDirectory() accepts a node's directory without its lock fi
   inDataDirectory(async (dataDir) => {
     const disk = await openDisk({ directory: dataDir });
     const world = { disk, clock: new RealClock(), random: new RealRandom() };
+    await openIdentity(disk, 1, world.random);
     await (await openLogStore(world)).close();
     await disk.close();
     await Deno.remove(`${dataDir}/LOCK`);

@@ -8,14 +8,15 @@
 import { join } from "node:path";
 import { FailureError, systemReason } from "./exit.ts";
 
-const FILE_NAME = "owner.token";
+/** The name of the token's file in the data directory. */
+export const OWNER_TOKEN_NAME = "owner.token";
 const TOKEN_BYTES = 32;
 const FILE_BYTES_MAX = 1024;
 
 /** Writes a new token, readable only by the node's OS user. Called at each startup. */
 export function writeOwnerToken(dataDir: string): string {
   const token = crypto.getRandomValues(new Uint8Array(TOKEN_BYTES)).toHex();
-  const path = join(dataDir, FILE_NAME);
+  const path = join(dataDir, OWNER_TOKEN_NAME);
   // ⛔ Remove the old file first, because `mode` applies only to a new file.
   try {
     Deno.removeSync(path);
@@ -28,7 +29,7 @@ export function writeOwnerToken(dataDir: string): string {
 
 /** Reads the token of a running node. @throws {FailureError} */
 export function readOwnerToken(dataDir: string): string {
-  const path = join(dataDir, FILE_NAME);
+  const path = join(dataDir, OWNER_TOKEN_NAME);
   try {
     return readRegularFile(path).trim();
   } catch (error) {

@@ -26,7 +26,11 @@ import {
   type Output,
   systemReason,
 } from "../common/mod.ts";
-import { chownToDirectoryOwner, prepareDataDirectory } from "../common/data_directory.ts";
+import {
+  chownToDirectoryOwner,
+  prepareDataDirectory,
+  rejectLibraryDirectory,
+} from "../common/data_directory.ts";
 import { describeDirectory } from "./directory_report.ts";
 import { DirectorySwap } from "./directory_swap.ts";
 import { withProgress } from "./download_progress.ts";
@@ -93,6 +97,7 @@ export async function restoreFromDirectory(
         `${dataDir} is inside ${path}. Choose a directory outside it, or omit --data-dir to restore in place.`,
       );
     }
+    await rejectLibraryDirectory(path);
     const disk = await openDisk({ directory: path, isReadOnly: true });
     disks.defer(() => disk.close());
     byInode.set(inode, { path, disk, isTarget, identity: await identityOf(disk, path) });

@@ -215,6 +215,18 @@ export class UnusableDirectoryError extends ForeignDirectoryError {
     this.isRestorable = isRestorable;
   }
 
+  /** Replaces the advice for a node, here and in `thrown`, which is this error or has it as cause. */
+  adviseForLibrary(thrown: Error): void {
+    const former = this.message;
+    const message = `${this.problem} Keep the directory: it may be the last copy. ` +
+      (this.isRestorable ? "walrus dump with --data-dir prints the entries that are left. " : "") +
+      "To continue, open a backup or a new directory.";
+    for (const error of [this, thrown]) {
+      error.message = message;
+      error.stack &&= error.stack.replace(former, () => message);
+    }
+  }
+
   /** Returns the error or its cause, whichever has this class. */
   static of(error: unknown): UnusableDirectoryError | null {
     const cause = error instanceof Error ? error.cause : null;

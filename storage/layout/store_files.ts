@@ -23,6 +23,12 @@ import { dataFileNumber } from "./data_files.ts";
 export const RESERVE_FILE = "reserve";
 
 /**
+ * The files beside its store in which a node keeps its identity, in the order in which it writes
+ * them (server/cluster/membership/identity.ts).
+ */
+export const IDENTITY_FILES: readonly string[] = ["node.copy", "node.json"];
+
+/**
  * Returns whether a store may have created a file with this name. Other programs may use the same
  * names.
  */

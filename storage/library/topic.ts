@@ -56,6 +56,11 @@ export function logNameOf(topic: string): string {
   return PREFIX + topic;
 }
 
+/** Returns whether a log with this name belongs to the library. */
+export function isTopicLog(logName: string): boolean {
+  return logName.startsWith(PREFIX);
+}
+
 /** Returns the topic name of a log. */
 export function topicNameOf({ name }: Log): string {
   return name.slice(PREFIX.length);

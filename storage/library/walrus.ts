@@ -4,6 +4,7 @@
  * @module
  */
 
+import { resolve } from "node:path";
 import { type Clock, type Disk, untilReturned } from "../../world/mod.ts";
 import { bootId, LineLogger, RealClock, RealRandom, stderrSink } from "../../world/real/mod.ts";
 import {
@@ -12,9 +13,11 @@ import {
   type LogStore,
   OutOfRangeError,
   RecordBatchBuilder,
+  UnusableDirectoryError,
 } from "../common/mod.ts";
 import { openDisk } from "../disk/mod.ts";
 import { type LogStoreOptions, type LogStoreWorld, openLogStore } from "../open_log_store.ts";
+import { requireLibraryDirectory } from "./directory_owner.ts";
 import { encodePayload, type Payload, type StoredEntry } from "./entry.ts";
 import { directoryNameOf } from "./namespace.ts";
 import { PendingAppends } from "./pending_appends.ts";
@@ -139,8 +142,8 @@ export class Walrus implements AsyncDisposable {
    * @param options The directory, durability mode and other settings. All are optional.
    * @throws {DiskError} `Locked` if this or another process has the directory open. `Denied` if it
    * is not writable.
-   * @throws {ForeignDirectoryError} The checkpoints are corrupt, belong to another program, or have
-   * a newer format.
+   * @throws {ForeignDirectoryError} The directory belongs to a node, a new log would overwrite
+   * another program's file, or the checkpoints are corrupt or have a newer format.
    * @throws {CorruptionError} The journal is corrupt. `walrus verify` reports what is still
    * readable.
    * @throws {UnstableDiskError} The disk returns different data on each read.
@@ -168,8 +171,11 @@ export class Walrus implements AsyncDisposable {
     const { dataDir = "./walrus-data", disableUring = false, log = stderrSink() } = options;
     const { namespace } = options;
     const prefersPageCache = options.fsync === "none";
+    // Make the path absolute at once, because the program may change its working directory.
+    const directory = resolve(dataDir, namespace === undefined ? "" : directoryNameOf(namespace));
+    await requireLibraryDirectory(directory);
     const disk = await openDisk({
-      directory: namespace === undefined ? dataDir : `${dataDir}/${directoryNameOf(namespace)}`,
+      directory,
       disableNativeIo: disableUring,
       prefersPageCache,
       mayBlock: (options.fsync ?? "each") !== "each",
@@ -222,6 +228,7 @@ export class Walrus implements AsyncDisposable {
       return walrus;
     } catch (error) {
       await disk.close();
+      UnusableDirectoryError.of(error)?.adviseForLibrary(error as Error);
       throw error;
     }
   }

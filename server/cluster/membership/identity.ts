@@ -29,6 +29,7 @@ import { type Disk, DiskError, type Random } from "../../../world/mod.ts";
 import {
   crc32cByTables,
   ForeignDirectoryError,
+  IDENTITY_FILES,
   isStoreFile,
   UnusableDirectoryError,
 } from "../../../storage/mod.ts";
@@ -42,10 +43,9 @@ import type { NodeInfo } from "../../metadata/mod.ts";
 import { NO_PAST_NODE_EPOCHS, type PastNodeEpochs } from "../../rpc/node_epochs.ts";
 import { newKey } from "./sealed_secret.ts";
 
-const FILE_NAME = "node.json";
-const COPY_NAME = "node.copy";
-/** Names of both files, in the order in which they are written. */
-export const IDENTITY_FILES: readonly string[] = [COPY_NAME, FILE_NAME];
+export { IDENTITY_FILES };
+
+const [COPY_NAME, FILE_NAME] = IDENTITY_FILES;
 const RESTORE_TEXT =
   `Restore ${FILE_NAME} or its copy ${COPY_NAME} from a backup. If both are lost:`;
 
