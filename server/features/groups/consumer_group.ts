@@ -173,6 +173,8 @@ interface Member extends MemberInfo {
    * The set is empty unless the state is `unrevokedPartitions`.
    */
   pendingRevocation: ReadonlySet<PartitionId>;
+  /** The length of the member's shortest list of partitions in that state. */
+  listedCountMin: number;
   /** The connection of the member's last heartbeat to this coordinator. */
   connection: ConsumerHeartbeat["connection"];
   /** The assignment in the last response, or `null` if unknown. */
@@ -384,6 +386,8 @@ export class ConsumerGroup implements Group {
     if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
     const owned = request.owned === null ? null : new Set(request.owned);
     if (isCurrent && !this.#isStable(member)) {
+      // The timeout removes a member that sends each heartbeat on a new connection.
+      if (hasReconnected) this.#startRebalanceTimeout(member, nowMs);
       if (hasReconnected) throw this.#possiblyDelayedError(member);
       this.#reconcile(member, { owned, nowMs });
     }
@@ -749,8 +753,14 @@ export class ConsumerGroup implements Group {
     const toRevoke = [...member.partitions.keys()]
       .filter((each) => !member.target.has(each) || this.#mayBeRevoking(member, each));
     if (toRevoke.some((partition) => owned === null || owned.has(partition))) {
+      if (member.state !== "unrevokedPartitions") member.listedCountMin = member.partitions.size;
       member.state = "unrevokedPartitions";
       member.pendingRevocation = new Set(toRevoke);
+      // The member has completed one revocation, and gets the whole timeout for the next.
+      if (owned !== null && owned.size < member.listedCountMin) {
+        member.listedCountMin = owned.size;
+        member.revokeByMs = Infinity;
+      }
       return this.#startRebalanceTimeout(member, nowMs);
     }
     for (const partition of toRevoke) this.#releasePartition(member, partition);
@@ -982,6 +992,7 @@ function newMember(info: MemberInfo): Member {
     target: new Set(),
     state: "stable",
     pendingRevocation: new Set(),
+    listedCountMin: 0,
     connection: undefined,
     lastSent: null,
     expiresMs: Infinity,

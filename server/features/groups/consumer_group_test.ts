@@ -315,6 +315,34 @@ Deno.test("ConsumerGroup doesn't take a static member's delayed join for a revoc
   assert.deepEqual(scene.shares(), { a: "0123", b: "" });
 });
 
+Deno.test("ConsumerGroup gives each of two consecutive revocations the whole rebalance timeout", () => {
+  const scene = new Scene();
+  for (const who of ["a", "b", "a", "c", "d"]) scene.beat(who);
+  const { owned } = scene.clients.get("a")!;
+  scene.beat("a", { owned: null });
+  assert.deepEqual(scene.shares().a, "0");
+  const wait = () => {
+    scene.nowMs += REBALANCE_MS - 1;
+    scene.group.tick(scene.nowMs);
+  };
+  wait();
+  scene.beat("a", { owned });
+  wait();
+  assert.notEqual(scene.beat("a", { owned }), "unknownMember");
+  wait();
+  assert.equal(scene.beat("a"), "unknownMember", "a repeated list is no progress");
+});
+
+Deno.test("ConsumerGroup removes a member whose heartbeats never share a connection", () => {
+  const scene = new Scene();
+  for (const who of ["a", "b"]) scene.beat(who);
+  assert.equal(scene.beat("a", { connection: Symbol() }), "possiblyDelayed");
+  scene.nowMs += REBALANCE_MS;
+  scene.group.tick(scene.nowMs);
+  scene.beat("b");
+  assert.deepEqual(scene.shares().b, "0123");
+});
+
 Deno.test("ConsumerGroup removes members that miss heartbeats or don't revoke partitions", () => {
   const scene = new Scene();
   scene.beat("a");
