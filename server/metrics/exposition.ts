@@ -29,18 +29,25 @@ export interface MetricFormat {
 }
 
 /**
- * Prometheus' text format. It escapes label values as JSON does: quotes, backslashes and line
- * feeds.
+ * Prometheus' text format. Its label values have only three of JSON's escapes: for quotes,
+ * backslashes and line feeds. All other characters stand for themselves.
  */
 export const PROMETHEUS_FORMAT: MetricFormat = {
   contentType: "text/plain; version=0.0.4; charset=utf-8",
-  sample: (name, labels, value) =>
-    `${name}${labels.length === 0 ? "" : `{${labels.map((pair) => pair.join("="))}}`} ${value}\n`,
+  sample(name, labels, value) {
+    if (labels.length === 0) return `${name} ${value}\n`;
+    const pairs = labels.map((pair) => pair.join("=")).join();
+    return `${name}{${pairs.replace(/\\(u.{4}|.)/g, prometheusEscapeOf)}} ${value}\n`;
+  },
   metric: (name, { help, type }, series) =>
     `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n` +
     series.map(({ samples }) => samples.join("")).join(""),
   document: (metrics) => metrics.join(""),
 };
+
+function prometheusEscapeOf(jsonEscape: string): string {
+  return /^.["\\n]/.test(jsonEscape) ? jsonEscape : JSON.parse(`"${jsonEscape}"`);
+}
 
 /**
  * An object keyed by metric name. A value is a number, or a list if there are labels:

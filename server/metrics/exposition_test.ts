@@ -86,3 +86,10 @@ Deno.test("MetricRegistry describes metrics without samples, and rejects a dupli
   const again = defineMetrics({ up: gauge("E.", () => 1) });
   assert.throws(() => registry.register({ metrics: [again] }), /declared once/);
 });
+
+Deno.test("formatMetrics() escapes only what Prometheus' text format allows", async () => {
+  const tables = await registryOf(["a\tb\n\x1b\\t"]).collect();
+  const { scheduler } = new SimClock();
+  const text = await formatMetrics(tables, { format: PROMETHEUS_FORMAT, scheduler });
+  assert.ok(text.includes('up{topic="a\tb\\n\x1b\\\\t"} 1'), text);
+});

@@ -18,6 +18,7 @@ import { openApiDocument } from "../../tools/reference/http_api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder, skippable, whyNotInstalled } from "../helpers/world/mod.ts";
 import { startCommand } from "./command.ts";
+import { HOSTILE_PATH_NAMES as NAMES } from "./hostile_names.ts";
 import { withCluster } from "./mod.ts";
 import { documentedSettings, withProxyProcess } from "./proxy.ts";
 
@@ -26,14 +27,6 @@ const PASSWORD = "sesame-0123456789";
 const VICTIM = "victim";
 /** The topic of the hostile queues and keys. */
 const OWN = "own";
-const NAMES = [
-  ...["a/../../topics/victim", "a/../victim", "./victim", "../../victim", "victim/", "/victim"],
-  ...["victim/history", "victim/purge", "..\\victim", "a%2F..%2Fvictim", "%76ictim", "100%"],
-  ...["victim?", "victim#", "victim;a", "victim ", " victim", "victim\0", "\ufeffvictim"],
-  ...["victim HTTP/1.1\r\nHost: a\r\n\r\n", "．．／victim", ".", "..", "", "名".repeat(1000)],
-  // These need no encoding. The first is the victim in base64url.
-  ...["dmljdGlt", "a b+c&d=e", "größe", "group:a@b.c", "a..b"],
-];
 
 /** A route with the values of its path parameters. */
 interface Call {

@@ -12,6 +12,15 @@ import { WalrusClient } from "../../client/mod.ts";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
+import {
+  defineRowMetrics,
+  formatMetrics,
+  gauge,
+  MetricRegistry,
+  PROMETHEUS_FORMAT,
+} from "../../server/metrics/mod.ts";
+import { RealClock } from "../../world/real/mod.ts";
+import { HOSTILE_NAMES } from "./hostile_names.ts";
 import { openTransaction, startProgram, until, valueOf, withCluster } from "./mod.ts";
 
 const FILES = fileURLToPath(new URL("../../packaging/files", import.meta.url));
@@ -72,6 +81,15 @@ async function startPrometheus(folder: string, targets: readonly string[]) {
 
 test("promtool accepts the alerting rules", () => {
   promtool(["check", "rules", "--lint-fatal", `${FILES}/alerts.yaml`]);
+});
+
+test("promtool accepts the metrics with any name in a label", async () => {
+  const registry = new MetricRegistry();
+  const rows = () => HOSTILE_NAMES.map((group) => ({ group }));
+  const lag = { walrus_lag: gauge("The lag.", () => 1) };
+  registry.register(undefined, { metrics: [defineRowMetrics({ rows, labels: ["group"] }, lag)] });
+  const options = { format: PROMETHEUS_FORMAT, scheduler: new RealClock().scheduler };
+  promtool(["check", "metrics"], await formatMetrics(await registry.collect(), options));
 });
 
 test("Prometheus scrapes a cluster", (t) =>
