@@ -16,7 +16,6 @@ import {
   networkOf,
   PendingConnections,
   type Timer,
-  untilAborted,
 } from "../../world/mod.ts";
 import type { Access } from "../auth/mod.ts";
 import {
@@ -55,8 +54,8 @@ export const CLIENT_CONNECTIONS_MAX = 20_000;
  */
 const RESERVED_DESCRIPTORS = 1024;
 /**
- * Maximum number of rejected connections that stay open to receive their error. With TLS, the error
- * waits for the client's handshake, so a flood would otherwise take the reserved descriptors.
+ * Maximum number of rejected connections that stay open to receive their error. It waits for the
+ * client's first bytes, so a flood would otherwise take the reserved descriptors.
  */
 const REJECTED_MAX = 32;
 /** `ownerListener` acts as the first listener. An operator can connect to it even at the limit. */
@@ -75,7 +74,10 @@ export const SWEEP_MS = 30_000;
 const DISCONNECT_GRACE_MS = 150;
 /** Time that a client has to authenticate, if authentication is required, in milliseconds. */
 export const LOGIN_TIMEOUT_MS = 10_000;
-/** Maximum number of connections that are waiting to authenticate. */
+/**
+ * Maximum number of connections that are waiting to authenticate. They also get at most half of the
+ * limit on connections. Otherwise they could fill the node before one of them is evicted.
+ */
 const UNAUTHENTICATED_MAX = 1024;
 /** Interval of the check for revoked logins and excess buffer memory, in milliseconds. */
 export const CHECK_MS = 250;
@@ -163,7 +165,7 @@ export class ClientListener {
   readonly #budgets: SessionBudgets;
   readonly #connectionsMax: number;
   readonly #sessions: Map<DetectedSession, ServedSession> = new Map();
-  readonly #unauthenticated = new PendingConnections(UNAUTHENTICATED_MAX);
+  readonly #unauthenticated: PendingConnections;
   readonly #rejected = new PendingConnections(REJECTED_MAX);
   /** The session buffers that no other pool covers, as of the last check. */
   readonly #buffers: Reservation;
@@ -187,6 +189,9 @@ export class ClientListener {
     const wantedMax = Math.min(CLIENT_CONNECTIONS_MAX, budgetedMax);
     const descriptors = Math.max(openFilesMax - RESERVED_DESCRIPTORS, Math.floor(openFilesMax / 2));
     this.#connectionsMax = Math.min(wantedMax, descriptors);
+    this.#unauthenticated = new PendingConnections(
+      Math.min(UNAUTHENTICATED_MAX, Math.ceil(this.#connectionsMax / 2)),
+    );
     if (descriptors < wantedMax) {
       logger.log("info", "the limit on open files lowers the limit on client connections", {
         connections: descriptors,
@@ -368,8 +373,8 @@ export class ClientListener {
         connections: this.#connectionsMax,
       });
       this.#rejected.add(connection);
-      guard.detach(untilAborted([connection.closed]).then(() => this.#rejected.delete(connection)));
-      return session.end(wireMessage(new UnavailableError(reason)));
+      const rejection = session.reject(wireMessage(new UnavailableError(reason)));
+      return guard.detach(rejection.finally(() => this.#rejected.delete(connection)));
     }
     const ended = session.run().finally(() => {
       keepOpen();

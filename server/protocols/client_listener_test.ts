@@ -23,6 +23,7 @@ import {
   LOGIN_TIMEOUT_MS,
   SWEEP_MS,
 } from "./client_listener.ts";
+import { REJECTION_MS_MAX } from "./detected_session.ts";
 import type { Limit } from "../metrics/mod.ts";
 import { UserQuotas } from "../quotas/mod.ts";
 import { DisconnectError, type Session } from "./session.ts";
@@ -131,7 +132,7 @@ Deno.test("ClientListener rejects a connection above the limit with `unavailable
   const logger = { ...silentLogger, log: (_level: string, line: string) => lines.push(line) };
   const clients = listenerWith(listener, clock, unavailableBroker("not needed"), { logger });
   clients.start();
-  await clock.runFor(1);
+  await clock.runFor(REJECTION_MS_MAX + 1);
   assert.deepEqual(rejected.map(({ responses }) => responses.length), [1, 1]);
   assert.deepEqual(lines, ["connection limit reached; rejecting new clients"]);
   // This error makes a client switch to another node, where a tail then resumes.
@@ -153,10 +154,54 @@ Deno.test("ClientListener keeps file descriptors back from clients", async () =>
     const listening = new ClientListener([listenerOf(clients)], deps);
     assert.deepEqual(logged, [connections]);
     listening.start();
-    await clock.runFor(1);
+    await clock.runFor(REJECTION_MS_MAX + 1);
     assert.deepEqual(clients.filter(({ isClosed }) => isClosed), [clients.at(-1)]);
     listening.close();
   }
+});
+
+Deno.test("ClientListener gives unauthenticated connections at most half of a low limit", async () => {
+  const clock = new SimClock();
+  const clients = Array.from({ length: 200 }, () => new FakeConnection());
+  const deps = partsWith(clock, unavailableBroker("not needed"), { mustLogIn: true });
+  const listening = new ClientListener([listenerOf(clients)], { ...deps, openFilesMax: 256 });
+  listening.start();
+  await clock.runFor(1000);
+  assert.deepEqual(clients.filter(({ isClosed }) => !isClosed), clients.slice(-64));
+  listening.close();
+});
+
+Deno.test("ClientListener responds in HTTP at its limit, and /live succeeds", async () => {
+  const clock = new SimClock();
+  const requests = {
+    "GET /live HTTP/1.1\r\n\r\n": /^HTTP\/1.1 200 .*\r\n\r\nlive\n$/s,
+    "HEAD /live?a HTTP/1.1\r\n\r\n": /^HTTP\/1.1 200 .*\r\n\r\n$/s,
+    "GET /lively HTTP/1.1\r\n\r\n": /^HTTP\/1.1 503 /,
+    "POST /v1/topics HTTP/1.1\r\n\r\n": /^HTTP\/1.1 503 .*limit of 2 conn.*"code":"unavailable"/s,
+  };
+  const rejected = Object.entries(requests).map(([request, response]) => {
+    const client = { connection: new FakeConnection(), request, response, received: "" };
+    client.connection.write = (bytes) => {
+      client.received += new TextDecoder().decode(bytes);
+      return Promise.resolve();
+    };
+    return client;
+  });
+  const admitted = [new FakeConnection(), new FakeConnection()];
+  const listener = listenerOf([...admitted, ...rejected.map(({ connection }) => connection)]);
+  const deps = { ...partsWith(clock, unavailableBroker("not needed")), openFilesMax: 4 };
+  const listening = new ClientListener([listener], deps);
+  listening.start();
+  for (const [start, end] of [[0, 6], [6, undefined]]) {
+    for (const { connection, request } of rejected) {
+      connection.send(new TextEncoder().encode(request.slice(start, end)));
+    }
+    await clock.runFor(10);
+  }
+  for (const { received, response } of rejected) assert.match(received, response);
+  await clock.runFor(REJECTION_MS_MAX);
+  assert.ok(rejected.every(({ connection }) => connection.isClosed));
+  listening.close();
 });
 
 Deno.test("ClientListener closes rejected connections of a flood, and still admits the owner", async () => {

@@ -5,8 +5,9 @@
  * @module
  */
 
-import { admitConnection } from "../../world/mod.ts";
+import { admitConnection, NetworkError } from "../../world/mod.ts";
 import { CLOSING_SUFFIX, ResponseWriter } from "../../client/wire/mod.ts";
+import { limitResponse } from "./limit_response.ts";
 import { mayAwaitResponse, type Protocol, protocolOf } from "./protocol.ts";
 import {
   type AcceptedClient,
@@ -35,6 +36,12 @@ const NOT_SERVING_READ_BYTES = 6;
  * a text client may send only the length and then wait for the error.
  */
 export const DETECTION_TIMEOUT_MS = 2000;
+/** Maximum time for which a rejected connection stays open, in milliseconds. */
+export const REJECTION_MS_MAX = 2000;
+/** Number of bytes of an HTTP request that tell whether it asks for `/live`. */
+const REQUEST_START_BYTES = "HEAD /live ".length;
+/** Size of the reads that discard the rest of a rejected request, in bytes. */
+const DISCARD_BYTES = 16 * 1024;
 
 /**
  * The log message for a TLS client on a plaintext port. The client cannot parse a response, so none
@@ -162,9 +169,39 @@ export class DetectedSession implements Session {
   end(reason: string, options?: EndOptions): void {
     if (this.#session !== null) return this.#session.end(reason, options);
     this.#isEnded = true;
-    const last = new ResponseWriter();
-    last.error(reason);
-    this.#client.connection.end(last.bytes);
+    this.#client.connection.end(textErrorOf(reason));
+  }
+
+  /**
+   * Replaces {@link run} if the node has no room for the connection. Responds once to the client's
+   * first bytes, in HTTP or else as {@link end} does. Takes at most {@link REJECTION_MS_MAX}.
+   */
+  async reject(reason: string): Promise<void> {
+    const { clock, connection } = this.#client;
+    let isAnswered = false;
+    const timer = clock.after(
+      REJECTION_MS_MAX,
+      () => isAnswered ? connection.close() : this.end(reason),
+    );
+    try {
+      const isHttp = await this.#detect() === "http";
+      while (isHttp && this.#firstBytes < REQUEST_START_BYTES) {
+        const count = await connection.read(this.#first.subarray(this.#firstBytes));
+        if (count === null) return;
+        this.#firstBytes += count;
+      }
+      isAnswered = true;
+      await connection.write(isHttp ? limitResponse(this.#first, reason) : textErrorOf(reason));
+      // Closing with unread bytes resets the connection, and the client may lose the response.
+      connection.closeWrite();
+      const discarded = new Uint8Array(DISCARD_BYTES);
+      while (await connection.read(discarded) !== null) continue;
+    } catch (error) {
+      if (!(error instanceof NetworkError)) throw error;
+    } finally {
+      timer.cancel();
+      connection.close();
+    }
   }
 
   /** Reads until the protocol is detected. Returns `null` if the connection closes first. */
@@ -196,4 +233,10 @@ export class DetectedSession implements Session {
       `frame exceeds ${this.#maxFrameBytes} bytes, or a Kafka request is incomplete${CLOSING_SUFFIX}`,
     );
   }
+}
+
+function textErrorOf(reason: string): Uint8Array {
+  const response = new ResponseWriter();
+  response.error(reason);
+  return response.bytes;
 }
