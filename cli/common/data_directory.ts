@@ -119,7 +119,9 @@ async function findUnexpectedFile(
   return unexpectedFile === undefined || await isUsed(dataDir) ? undefined : unexpectedFile;
 }
 
-/** Returns whether a node has used the directory. `LOCK` is no proof: other programs have one too. */
+/**
+ * Returns whether a node has used the directory. `LOCK` is no proof: other programs have one too.
+ */
 async function isUsed(dataDir: string): Promise<boolean> {
   return await hasIndex(dataDir) || await ownerOf(dataDir) === "node";
 }

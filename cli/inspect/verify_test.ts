@@ -94,7 +94,7 @@ Deno.test("runVerify() reports a corrupt journal, the known logs, and the recomm
   assert.deepEqual(report.bad.map(({ log }: { log: string }) => log), ["catalog"]);
   await assert.rejects(Walrus.open({ dataDir: killed }), {
     name: "CorruptionError",
-    message: /journal is corrupt in data-00000001 at byte \d+\. .*nodes remove.*backup/,
+    message: /journal is corrupt in data-00000001 at byte \d+\. .*walrus dump.*backup/,
   });
   for (const directory of [dataDir, killed]) await Deno.remove(directory, { recursive: true });
 });

@@ -24,7 +24,9 @@ import {
 const SESSION_MS = 6000;
 const REBALANCE_MS = 1000;
 
-/** A member that sends its heartbeats between two batches, and gives up all partitions to rejoin. */
+/**
+ * A member that sends its heartbeats between two batches, and gives up all partitions to rejoin.
+ */
 export class ClassicMember extends GroupMember {
   #id = "";
   #generation = -1;

@@ -69,7 +69,9 @@ export class ConsumerModel<Partition> {
     return this.#queued === null && this.#applying === null && this.#confirmation === "done";
   }
 
-  /** Returns the next heartbeat. Call {@link onResponse} or {@link onError} before the one after. */
+  /**
+   * Returns the next heartbeat. Call {@link onResponse} or {@link onError} before the one after.
+   */
   heartbeat(): ModelHeartbeat<Partition> {
     const { epoch } = this;
     const isFull = this.#isFull;

@@ -118,7 +118,9 @@ export abstract class GroupMember {
   /** The partitions that the member consumes, unless it is in the middle of a rebalance. */
   abstract get settledPartitions(): Iterable<number>;
   protected abstract get identity(): Identity;
-  /** Takes part in rebalances, and updates `positions`. The application calls it before each batch. */
+  /**
+   * Takes part in rebalances, and updates `positions`. The application calls it before each batch.
+   */
   protected abstract poll(): Promise<void>;
   /** Handles an error of {@link poll} or of a commit. `code` is `null` if there was no response. */
   protected abstract onError(code: number | null): void;

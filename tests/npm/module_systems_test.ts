@@ -43,7 +43,9 @@ Deno.test("Default Jest runs a node, the client and the log", async () => {
   await project.run("jest a.test");
 });
 
-/** By framework: the file and the command of a test, and how it installs and removes fake timers. */
+/**
+ * By framework: the file and the command of a test, and how it installs and removes fake timers.
+ */
 const FAKE_TIMERS = {
   Jest: {
     file: "fake.test.js",

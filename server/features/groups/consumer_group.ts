@@ -11,14 +11,6 @@
  * 4. A member in the group epoch receives its new partitions as soon as their previous owners have
  *    revoked them.
  *
- * A member has one of Kafka's reconciliation states:
- *
- * | State                  | The member                                | Next                       |
- * | ---------------------- | ----------------------------------------- | -------------------------- |
- * | `stable`               | owns the target assignment of its epoch   | any, in a new group epoch  |
- * | `unrevokedPartitions`  | must confirm that it has revoked some     | the others, once it has    |
- * | `unreleasedPartitions` | waits for other members to revoke some    | any                        |
- *
  * A partition has at most one owner, and only the owner commits offsets for it. So a member
  * receives a partition only after the change of ownership is durable, because the next coordinator
  * must enforce it, too.
@@ -49,6 +41,7 @@ import {
   STATIC_LEAVE_EPOCH,
   validateHeartbeat,
 } from "./consumer_heartbeat.ts";
+import { assignmentOf, type Member, newMember, NO_SUBSCRIPTION } from "./consumer_member.ts";
 import {
   type ClassicDetails,
   CONSUMER,
@@ -99,7 +92,6 @@ const HTTP_MEMBER = { heartbeatMs: 1000, sessionMs: 10_000 } as const;
 const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
 
 const ALL_TOPICS: TopicFilter = () => true;
-const NO_SUBSCRIPTION: Readonly<Subscription> = new Subscription([], "");
 
 /** A group's view of the cluster's topics. */
 export interface GroupTopics {
@@ -140,51 +132,6 @@ export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
   readonly topics: GroupTopics;
   /** Returns the group's explicit settings, if any. */
   readonly settings?: () => SettingValues | undefined;
-}
-
-type MemberState = "stable" | "unrevokedPartitions" | "unreleasedPartitions";
-
-interface Member extends MemberInfo {
-  /** `null` if the member uses the consumer protocol. */
-  classic: ClassicDetails | null;
-  isHttp: boolean;
-  /** Not persisted, because each heartbeat repeats it. */
-  hasLongSession?: boolean;
-  /** Members with equal subscriptions share the object. */
-  subscription: Subscription;
-  /**
-   * See {@link ConsumerHeartbeat}. `null` until the member sends a heartbeat to this coordinator.
-   */
-  isVisible: TopicFilter | null;
-  /** The existing topics that match the subscription. */
-  topics: readonly SubscribedTopic[];
-  assignor: string;
-  /**
-   * The member epoch. It is {@link STATIC_LEAVE_EPOCH} while a static member has left temporarily.
-   */
-  epoch: number;
-  /** The partitions that the member owns, each with the epoch in which it was assigned. */
-  readonly partitions: Map<PartitionId, number>;
-  /** The member's target assignment. */
-  target: ReadonlySet<PartitionId>;
-  state: MemberState;
-  /**
-   * The partitions that the member was told to revoke. They stay in `partitions` until it confirms.
-   * The set is empty unless the state is `unrevokedPartitions`.
-   */
-  pendingRevocation: ReadonlySet<PartitionId>;
-  /** The length of the member's shortest list of partitions in that state. */
-  listedCountMin: number;
-  /** The connection of the member's last heartbeat to this coordinator. */
-  connection: ConsumerHeartbeat["connection"];
-  /** The assignment in the last response, or `null` if unknown. */
-  lastSent: ReadonlySet<PartitionId> | null;
-  expiresMs: number;
-  /**
-   * Deadline for revoking partitions, or for a classic member to rejoin or sync. A member that
-   * misses it is removed.
-   */
-  revokeByMs: number;
 }
 
 /**
@@ -574,8 +521,8 @@ export class ConsumerGroup implements Group {
    * even if the target assignment has changed since. The member then applies and confirms that
    * assignment, and its reconciliation continues from there.
    *
-   * If such a heartbeat lists a partition that the member no longer owns, or has no list, the member
-   * is fenced.
+   * If such a heartbeat lists a partition that the member no longer owns, or has no list, the
+   * member is fenced.
    */
   #validateEpoch(member: Member, { epoch, owned }: ConsumerHeartbeat): boolean {
     if (epoch > this.#epoch || member.epoch === STATIC_LEAVE_EPOCH) {
@@ -968,36 +915,6 @@ export class ConsumerGroup implements Group {
       else for (const done of this.#waiting.splice(0)) done(null);
     });
   }
-}
-
-/**
- * Returns the partitions that the member owns and may keep. It doesn't depend on the target
- * assignment, so only a reconciliation changes it.
- */
-function assignmentOf({ partitions, pendingRevocation }: Member): PartitionId[] {
-  return [...partitions.keys()].filter((partition) => !pendingRevocation.has(partition));
-}
-
-function newMember(info: MemberInfo): Member {
-  return {
-    ...infoOf(info),
-    classic: null,
-    isHttp: false,
-    subscription: NO_SUBSCRIPTION,
-    isVisible: null,
-    topics: [],
-    assignor: "",
-    epoch: JOIN_EPOCH,
-    partitions: new Map(),
-    target: new Set(),
-    state: "stable",
-    pendingRevocation: new Set(),
-    listedCountMin: 0,
-    connection: undefined,
-    lastSent: null,
-    expiresMs: Infinity,
-    revokeByMs: Infinity,
-  };
 }
 
 function areSame<T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean {

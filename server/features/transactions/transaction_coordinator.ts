@@ -340,7 +340,8 @@ export class TransactionCoordinator implements TransactionApi {
   }
 
   /**
-   * Verifies that a producer that predates KIP-890 has sent AddOffsetsToTxn in its open transaction.
+   * Verifies that a producer that predates KIP-890 has sent AddOffsetsToTxn in its open
+   * transaction.
    *
    * ⛔ Its epoch is the same in all its transactions. Without this check, a delayed TxnOffsetCommit
    * of an aborted transaction would commit with any later one, and the group would skip that input.

@@ -92,9 +92,9 @@ export class ShareSession {
   }
 
   /**
-   * Ends the session, and releases all records that it has acquired. It never throws: if a release fails, the
-   * acquisition lock expires instead. Each release counts as a delivery attempt, unless the member
-   * has closed the session itself (`isGraceful`).
+   * Ends the session, and releases all records that it has acquired. It never throws: if a release
+   * fails, the acquisition lock expires instead. Each release counts as a delivery attempt, unless
+   * the member has closed the session itself (`isGraceful`).
    */
   async releaseAll({ isGraceful }: { isGraceful: boolean }): Promise<void> {
     const { broker, groupId: queue } = this;
