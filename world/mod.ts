@@ -29,6 +29,7 @@ export * from "./object_store.ts";
 export * from "./sha256.ts";
 export * from "./once_per_turn.ts";
 export * from "./printable.ts";
+export * from "./suggested_command.ts";
 export * from "./random.ts";
 export * from "./scheduler.ts";
 export * from "./scratch.ts";

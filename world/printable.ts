@@ -47,12 +47,3 @@ function unicodeEscape(unit: string): string {
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
-
-/**
- * Quotes a shell word. Fish treats `\\` and `\'` as escapes even in single quotes, so those
- * backslashes go outside.
- */
-export function quoteForShell(word: string): string {
-  if (/^\w[\w.:/@=-]*$/.test(word)) return word;
-  return `'${word.replace(/'|\\(?=['\\]|$)/g, "'\\$&'")}'`;
-}

@@ -16,7 +16,7 @@ import {
   withUntrusted,
 } from "../../server/features/backup/restore/mod.ts";
 import { crc32cByTables } from "../../storage/mod.ts";
-import { LogLimiter, ObjectStoreError, printableText } from "../../world/mod.ts";
+import { LogLimiter, ObjectStoreError, printableText, suggestCommand } from "../../world/mod.ts";
 import { RealClock, sha256InBackground } from "../../world/real/mod.ts";
 import { openBucket } from "../workers/bucket_thread.ts";
 import { FailureError, type Output } from "../common/mod.ts";
@@ -160,7 +160,12 @@ function formatLimited<T>(items: readonly T[], textOf: (item: T) => string): str
 
 /** Explains the choices for a mirror that a restore has paused. */
 export function describePausedMirror(name: string): string {
-  return `The mirror ${name} is paused. walrus cli mirror resume --name ${name} continues the copy, ` +
+  const resume = suggestCommand("walrus cli mirror resume", [{ "--name": name }]);
+  const remove = suggestCommand("walrus cli mirror remove", [{
+    "--name": name,
+    "--keep-topics": true,
+  }]);
+  return `The mirror ${name} is paused. ${resume} continues the copy, ` +
     "and deletes the restored records that the source has deleted. " +
-    `To keep them, run walrus cli mirror remove --name ${name} --keep-topics. Retention then applies.\n`;
+    `To keep them, run ${remove}. Retention then applies.\n`;
 }

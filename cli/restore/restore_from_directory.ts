@@ -15,7 +15,7 @@ import {
 } from "../../server/features/backup/restore/mod.ts";
 import { openDisk, type RealDisk } from "../../storage/disk/mod.ts";
 import { StoreRemains, UnusableDirectoryError } from "../../storage/mod.ts";
-import type { ReadableDisk } from "../../world/mod.ts";
+import { type ReadableDisk, suggestCommand } from "../../world/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import { bytesText } from "../../world/units.ts";
 import {
@@ -36,7 +36,7 @@ import { DirectorySwap } from "./directory_swap.ts";
 import { withProgress } from "./download_progress.ts";
 import { describePausedMirror } from "./opened_backup.ts";
 import { freeSpaceOf } from "./restore_into_directory.ts";
-import { oldFilesDirectoryAt, shellWord } from "./start_remedy.ts";
+import { oldFilesDirectoryAt } from "./start_remedy.ts";
 
 /**
  * The restored directory is estimated to need this many times the size of its records, for frame
@@ -109,9 +109,9 @@ export async function restoreFromDirectory(
   if (interrupted === undefined) await planAndRestore(run);
   else if (interrupted.isTarget && !flags.dryRun) await finish(run, interrupted.identity!);
   else {
-    const directory = shellWord(interrupted.path);
+    const command = suggestCommand("walrus restore", [{ "--from-dir": interrupted.path }]);
     throw new FailureError(
-      `A restore was interrupted. Finish it with walrus restore --from-dir ${directory}`,
+      `A restore was interrupted. Finish it with ${command}`,
     );
   }
   return EXIT.ok;
@@ -254,10 +254,11 @@ async function finish(
   const places = sources.map(({ isTarget, path }) =>
     isTarget ? join(path, oldFilesDirectory!) : path
   ).join(", ");
+  const serve = suggestCommand("walrus serve", [{ "--node-id": nodeId, "--data-dir": dataDir }]);
   output.out(
     `Restored. The old files are in ${places}: delete them when you have checked the data.\n` +
       "Start this node with its usual flags, and restart its clients. Other nodes join it with new data directories:\n" +
-      `  walrus serve --node-id ${nodeId} --data-dir ${shellWord(dataDir)}\n`,
+      `  ${serve}\n`,
   );
 }
 

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
 import {
   isUnfoldable,
   planInPlace,
@@ -73,10 +74,15 @@ export async function restoreIntoDirectory(
         );
       }
       for (const name of pausedMirrors) output.out(describePausedMirror(name));
+      const serve = suggestCommand("walrus serve", [{
+        "--node-id": nodeId,
+        "--data-dir": dataDir,
+        "--bucket": bucket,
+      }]);
       output.out(
         `${losses.join("")}${outcome} in ${durationText(performance.now() - startMs)}. ` +
           `Start this node, then join the other nodes to it with empty disks:\n` +
-          `  walrus serve --node-id ${nodeId} --data-dir ${dataDir} --bucket ${bucket}\n`,
+          `  ${serve}\n`,
       );
       const suggestion = losses.length > 0 ? await suggestRestorePoint(plan, flags.topic) : "";
       if (suggestion !== "") {

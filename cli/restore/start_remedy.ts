@@ -6,6 +6,7 @@
  */
 
 import { resolve } from "node:path";
+import { suggestCommand } from "../../world/mod.ts";
 import type { Identity } from "../../server/cluster/membership/identity.ts";
 import { UnusableDirectoryError } from "../../storage/mod.ts";
 import { FailureWithStepsError } from "../common/mod.ts";
@@ -42,8 +43,8 @@ function stepsOf(
   { isRestorable }: UnusableDirectoryError,
 ): string[] {
   // The slash makes `find` follow a symbolic link to the directory.
-  const directory = shellWord(`${resolve(dataDir)}/`);
-  const fromDirectory = `walrus restore --from-dir ${directory}`;
+  const directory = `${resolve(dataDir)}/`;
+  const fromDirectory = suggestCommand("walrus restore", [{ "--from-dir": directory }]);
   if ((bucketUrl === null && isRestorable) || identity.oldFilesDirectory !== undefined) {
     return [
       "1. Stop automatic restarts of the node, and restore all that is intact. The old files are kept. Omit --yes to review the loss first:",
@@ -52,11 +53,13 @@ function stepsOf(
       "See docs/operating/runbooks/quorum-lost.md.",
     ];
   }
-  const old = shellWord(resolve(dataDir, oldFilesDirectoryAt(wallMs)));
+  const old = resolve(dataDir, oldFilesDirectoryAt(wallMs));
+  const move = suggestCommand("mv {}", [old]);
+  const find = suggestCommand("find", [directory]);
   const moveAside = [
     "1. Stop automatic restarts of the node. Move the files aside, and keep them:",
-    `     mkdir ${old}`,
-    `     find ${directory} -mindepth 1 -maxdepth 1 ! -type d -exec mv {} ${old} ';'`,
+    `     ${suggestCommand("mkdir", [old])}`,
+    `     ${find} -mindepth 1 -maxdepth 1 ! -type d -exec ${move} ';'`,
   ];
   if (bucketUrl === null) {
     return [
@@ -66,11 +69,16 @@ function stepsOf(
       "See docs/operating/runbooks/quorum-lost.md.",
     ];
   }
-  const source = `--bucket ${shellWord(bucketUrl)} --cluster ${identity.clusterId}`;
+  const restore = suggestCommand("walrus restore", [{
+    "--bucket": bucketUrl,
+    "--cluster": identity.clusterId!,
+    "--data-dir": directory,
+    "--node-id": identity.nodeId,
+  }]);
   return [
     ...moveAside,
     "2. Restore the backup. It lacks the messages after its last restore point:",
-    `     walrus restore ${source} --data-dir ${directory} --node-id ${identity.nodeId}`,
+    `     ${restore}`,
     "3. Start the node as before, and restart its clients.",
     ...isRestorable
       ? [
@@ -88,9 +96,4 @@ function stepsOf(
  */
 export function oldFilesDirectoryAt(wallMs: number): string {
   return `.old-${new Date(wallMs).toISOString().replace(/[-:.]/g, "")}`;
-}
-
-/** Quotes a word for a POSIX shell, if necessary. */
-export function shellWord(text: string): string {
-  return /^[\w./:-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
 import { ADDRESS_DEFAULT } from "../common/mod.ts";
 import type { ServePlan } from "./serve_options.ts";
 
@@ -18,12 +19,12 @@ export function firstSteps(
   program: string,
   { address, createsTopics, passwordFile, tls }: NewNode,
 ): string[] {
-  const words = [program, "cli"];
-  if (address !== ADDRESS_DEFAULT) words.push("--addr", address);
-  // Without a CA, assume that the certificate is self-signed.
-  if (tls !== null) words.push("--tls-ca", tls.authority ?? tls.certificate);
-  if (passwordFile !== null) words.push("--password-file", passwordFile);
-  const cli = words.join(" ");
+  const cli = suggestCommand(`${program} cli`, [{
+    ...address !== ADDRESS_DEFAULT && { "--addr": address },
+    // Without a CA, assume that the certificate is self-signed.
+    ...tls !== null && { "--tls-ca": tls.authority ?? tls.certificate },
+    ...passwordFile !== null && { "--password-file": passwordFile },
+  }]);
   const commands = ["put logs hello", "tail logs --from earliest"];
   if (!createsTopics) commands.unshift("topics create logs");
   return [

@@ -14,7 +14,7 @@ import { EXIT, type Output } from "../common/mod.ts";
 import { advertisedAddressNote } from "./advertised_address.ts";
 import { alignedTable } from "./table.ts";
 import { pause } from "./signals.ts";
-import { quoteForShell } from "../../world/printable.ts";
+import { suggestCommand } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
 import { listOf } from "./lists.ts";
 
@@ -95,12 +95,12 @@ async function stuckGroupNotes(client: WalrusClient): Promise<ClusterProblem[]> 
   const groups = await listOf({ http }, "groups", { hasTrend: true }).catch(() => []);
   const stuck = groups.filter(({ problem }) => problem === "stuck");
   if (stuck.length === 0) return [];
-  const name = quoteForShell(stuck[0]!.name);
+  const { name } = stuck[0]!;
   const others = stuck.length === 1 ? "" : `, like ${counted(stuck.length - 1, "other group")}`;
   return [{
     severity: "note",
     text: `group ${name} is stuck${others}`,
-    advice: `To find the message, run walrus cli groups describe ${name}`,
+    advice: `To find the message, run ${suggestCommand("walrus cli groups describe", [name])}`,
   }];
 }
 

@@ -8,7 +8,7 @@
 import type { Command } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
 import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../client/wire/mod.ts";
-import { printableJson } from "../../world/mod.ts";
+import { printableJson, suggestCommand } from "../../world/mod.ts";
 import { addExamples, FailureError, type Output, UsageError } from "../common/mod.ts";
 import { SuggestingCommand } from "./unknown_command.ts";
 
@@ -176,7 +176,8 @@ export function selected<T>(
   if (name === undefined) return items;
   const found = items.filter((item) => namesOf(item).map(String).includes(name));
   if (found.length > 0) return found;
-  throw new FailureError(`${JSON.stringify(name)} was not found. See ${deps.prefix}${noun} list`);
+  const list = suggestCommand(`${deps.prefix}${noun}`, ["list"]);
+  throw new FailureError(`${JSON.stringify(name)} was not found. See ${list}`);
 }
 
 /** Prints `OK`, followed by optional details. */

@@ -26,3 +26,11 @@ Deno.test("alignedTable() accepts more rows than the engine's argument limit", (
   const rows = Array.from({ length: 150_000 }, () => ["logs"]);
   strictEqual(alignedTable(["topic"], rows, { right: [] }).length, rows.length + 1);
 });
+
+Deno.test("alignedTable() keeps a suggested command on one line", () => {
+  const command = "walrus cli grant weak describe group 'a b c d e f g h i j k l m n o p q r s t'";
+  const lines = alignedTable(["client", "error"], [["a", `no access: run ${command}`]], {
+    columns: 40,
+  });
+  deepStrictEqual(lines.at(-1)!.trim(), command);
+});

@@ -5,6 +5,7 @@
  */
 
 import { Command, type ErrorOptions, type HelpContext } from "commander";
+import { suggestCommand } from "../../world/mod.ts";
 import { nearest, pathOf, UsageError } from "../common/mod.ts";
 import { equivalentOf } from "./other_tools.ts";
 
@@ -44,7 +45,7 @@ export class SuggestingCommand extends Command {
       return super.error(message, options);
     }
     const isName = this.args.length === 1 && commands.some((each) => each.name() === "describe");
-    const fallback = isName ? `${pathOf(this)} describe ${word}` : undefined;
+    const fallback = isName ? suggestCommand(`${pathOf(this)} describe`, [word]) : undefined;
     throw unknownCommandError(word, { commands, fallback, helpHint: `${pathOf(this)} --help` });
   }
 }

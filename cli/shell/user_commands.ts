@@ -6,7 +6,7 @@
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 import type { AclBinding, Quota, Session, User } from "../../server/protocols/http/api.ts";
-import { readLines } from "../../world/mod.ts";
+import { readLines, suggestCommand } from "../../world/mod.ts";
 import { bytesBetween, FailureError, nearest, positiveInteger, UsageError } from "../common/mod.ts";
 import { NONE } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
@@ -161,7 +161,8 @@ function addCommand(deps: ShellDeps): Command {
       const users = await listOf(client, "users");
       if (users.some((user) => user.name === name && user.canLogIn)) {
         throw new FailureError(
-          `User ${name} already exists. To change the password, run: ${deps.prefix}users password ${name}`,
+          `User ${name} already exists. To change the password, run: ` +
+            suggestCommand(`${deps.prefix}users password`, [name]),
         );
       }
       // ⛔ Ask the node whether the cluster is open, that is, needs no login. A cluster without
@@ -182,9 +183,10 @@ function addCommand(deps: ShellDeps): Command {
       await client.http(`PUT ${pathOf(name)}`, { password }, { headers });
       const hasAcls = users.some((user) => user.name === name && user.acls.length > 0);
       const grant = isClusterOpen ? ownerGrant(deps) : `${deps.prefix}grant`;
+      const grantUser = suggestCommand(`${deps.prefix}grant`, [name]);
       const next = !users.some(({ canLogIn }) => canLogIn)
-        ? `To make it a superuser, run: ${grant} ${name} alter cluster`
-        : `To grant access, run: ${deps.prefix}grant ${name} read,write topic <name>`;
+        ? "To make it a superuser, run: " + suggestCommand(grant, [name, "alter", "cluster"])
+        : `To grant access, run: ${grantUser} read,write topic <name>`;
       printOk(
         deps.output,
         hasAcls ? "" : ` ${name} has no ACLs yet. ${next}`,
@@ -251,7 +253,8 @@ function passwordCommand(deps: ShellDeps): Command {
       const { canLogIn } = requireUser(name, await listOf(client, "users"));
       if (!canLogIn && (await client.http<Session>("GET /v1/session")).hasClientCa) {
         throw new FailureError(
-          `${name} has no password. To add one, run: ${deps.prefix}users add ${name}`,
+          `${name} has no password. To add one, run: ` +
+            suggestCommand(`${deps.prefix}users add`, [name]),
         );
       }
       const rotation = pathOf(name, "password-rotation");
@@ -261,7 +264,7 @@ function passwordCommand(deps: ShellDeps): Command {
         await client.http(`PUT ${flags.keepOld ? rotation : pathOf(name)}`, { password });
       }
       const next = " Both passwords are valid. When all clients have the new one, run: " +
-        `${deps.prefix}users password ${name} --discard-old`;
+        suggestCommand(`${deps.prefix}users password`, [name, { "--discard-old": true }]);
       printOk(deps.output, flags.keepOld ? next : "");
     });
 }

@@ -6,6 +6,7 @@
 
 import type { JSX } from "preact";
 import { useContext, useMemo, useState } from "preact/hooks";
+import { printableText } from "../../world/printable.ts";
 import {
   apiPath,
   type GroupDetails,
@@ -122,7 +123,7 @@ function Cause({ cause: { kind, position, severity, text } }: { cause: LagCause 
       (kind === "openTransaction"
         ? <TransactionLink {...position} />
         : <a href={linkToMessage(position.topic, position)}>Show the message</a>);
-  return <Notice isWarning={severity === "warning"}>{text} {link}</Notice>;
+  return <Notice isWarning={severity === "warning"}>{printableText(text)} {link}</Notice>;
 }
 
 /** Names the transaction that blocks a partition, if the user may describe it. */

@@ -2,12 +2,12 @@
  * Builds the `curl` and `kcat` commands for a message or a search.
  *
  * ⛔ Producers control a message, and the author of a link controls a search. Every such word must
- * pass `quoteForShell`.
+ * pass `suggestCommand`.
  *
  * @module
  */
 
-import { quoteForShell } from "../../world/printable.ts";
+import { suggestCommand } from "../../world/suggested_command.ts";
 import { apiPath, type Message } from "../api/mod.ts";
 import { firstPageQuery, type View } from "./message_window.ts";
 import { TEXT_CHARACTERS_MAX } from "./values.ts";
@@ -37,18 +37,17 @@ export function messageCommands(
   const { headers, key, offset, partition, value } = message;
   const path = ["topics", topic, "messages"];
   // Escape everything but printable ASCII, because terminals interpret control characters when they
-  // are pasted.
+  // are pasted. A browser may drop a repeated space.
   const body = JSON.stringify({ key, value, headers }).slice(0, TEXT_CHARACTERS_MAX)
-    .replace(/[^ -~]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+    .replace(/[^ -~]|(?<= ) /g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
   const consume = kcat(connection, topic);
   const post = curl(connection, apiPath(path));
-  const quotedBody = quoteForShell(body);
+  const print = suggestCommand("printf %s", [body]);
   return {
     "Read with curl": curl(connection, apiPath(path, { partition, offset, limit: 1 })),
     "Read the value with kcat": `${consume} -p ${partition} -o ${offset} -c 1 -f %s`,
     ...body.length < TEXT_CHARACTERS_MAX && {
-      "Send a copy with curl":
-        `printf %s ${quotedBody} |\n  ${post} -H 'Content-Type: application/json' -d @-`,
+      "Send a copy with curl": `${print} |\n  ${post} -H 'Content-Type: application/json' -d @-`,
     },
   };
 }
@@ -85,19 +84,19 @@ export function searchCommands(connection: Connection, view: View): Commands {
 }
 
 function curl({ loginName, pageUrl }: Connection, path: string): string {
-  const login = loginName === null ? "" : ` -u ${quoteForShell(`${loginName}:`)}${PASSWORD}`;
-  return `curl -fsS${login} ${quoteForShell(new URL(path, pageUrl).href)}`;
+  const login = loginName === null ? "" : ` ${suggestCommand("-u", [`${loginName}:`])}${PASSWORD}`;
+  return suggestCommand(`curl -fsS${login}`, [new URL(path, pageUrl).href]);
 }
 
 function kcat({ broker, isEncrypted, loginName }: Connection, topic: string): string {
-  const settings = loginName === null ? isEncrypted ? ["security.protocol=SSL"] : [] : [
-    `security.protocol=SASL_${isEncrypted ? "SSL" : "PLAINTEXT"}`,
-    `sasl.mechanism=${loginName === "@token" ? "PLAIN" : "SCRAM-SHA-512"}`,
+  const settings = loginName === null ? isEncrypted ? ["-X security.protocol=SSL"] : [] : [
+    `-X security.protocol=SASL_${isEncrypted ? "SSL" : "PLAINTEXT"}`,
+    `-X sasl.mechanism=${loginName === "@token" ? "PLAIN" : "SCRAM-SHA-512"}`,
     // Kafka clients can't use the cluster password.
-    `sasl.username=${loginName === "" ? '"$WALRUS_USER"' : quoteForShell(loginName)}`,
-    `sasl.password=${PASSWORD}`,
+    loginName === ""
+      ? '-X sasl.username="$WALRUS_USER"'
+      : suggestCommand("-X", [`sasl.username=${loginName}`]),
+    `-X sasl.password=${PASSWORD}`,
   ];
-  return [`kcat -C -q -e -b ${quoteForShell(broker)} -t ${quoteForShell(topic)}`, ...settings].join(
-    " -X ",
-  );
+  return [suggestCommand("kcat -C -q -e", [{ "-b": broker, "-t": topic }]), ...settings].join(" ");
 }

@@ -6,13 +6,13 @@
 
 import { type Broker, KAFKA_OFFSETS_TOPIC } from "../broker/mod.ts";
 import {
+  aclCommandOf,
   ANONYMOUS,
   ForbiddenError,
   type Operation,
   type Owned,
   type Resource,
   resourceWord,
-  shellWordOf,
   UnauthenticatedError,
 } from "../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC, isReservedId } from "../features/groups/offsets/mod.ts";
@@ -76,7 +76,6 @@ export class Authorizer {
     const what = resource === "cluster"
       ? "the cluster"
       : `${resourceWord(resource)} ${nameOf(resource, name)}`;
-    const pattern = resource === "cluster" ? "" : ` ${nameOf(resource, name)}`;
     const action = operation.replace("Configs", "");
     // Consumers fail on `describe` first. The hint saves them a second denial for `read`.
     const hint = operation === "describe" && resource !== "cluster"
@@ -84,11 +83,11 @@ export class Authorizer {
       : action !== operation && resource !== "cluster"
       ? ` (${action} implies ${operation})`
       : "";
-    const kind = resourceWord(resource);
+    const acl = { operation, resource, name: nameOf(resource, name), isPrefix: false };
     throw new ForbiddenError(
       resource,
       `${who} is not authorized to ${action} ${what}: a superuser can grant access with ` +
-        `walrus cli grant ${shellWordOf(who)} ${operation} ${kind}${pattern}${hint}`,
+        aclCommandOf("grant", who, acl) + hint,
     );
   }
 

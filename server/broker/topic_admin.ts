@@ -14,7 +14,7 @@
  */
 
 import { capacityIn } from "../quotas/mod.ts";
-import { type Clock, type Logger, sleep } from "../../world/mod.ts";
+import { type Clock, type Logger, sleep, suggestCommand } from "../../world/mod.ts";
 import {
   defaultTextOf,
   FSYNC_POLICY,
@@ -294,10 +294,11 @@ export class TopicAdmin implements MirroredTopics {
     const mirror = this.#mirrorSelectors.find(this.#deps.metadata.state.mirrors, topic);
     if (mirror !== undefined) {
       this.#deps.onCreationRefused?.(topic, mirror);
+      const create = suggestCommand("walrus cli topics create", [topic]);
       throw new UnknownTopicError(
         topic,
         `it is not created automatically, because the mirror ${mirror} selects this name. ` +
-          `Create it in the source, or here with "walrus cli topics create ${topic}", or exclude it from the mirror`,
+          `Create it in the source, or here with "${create}", or exclude it from the mirror`,
       );
     }
   }

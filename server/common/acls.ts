@@ -4,6 +4,8 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
+
 /** An ACL operation. See {@link operationsAllowedBy} for those that it implies. */
 export type Operation = typeof OPERATIONS[number];
 
@@ -179,9 +181,14 @@ export function otherLoginOf(
   return hasClientCa ? "certificate" : null;
 }
 
-/** Quotes a principal for a suggested command. */
-export function shellWordOf(name: string): string {
-  return /^[\w@:.,=/+-]+$/.test(name) ? name : `'${name.replaceAll("'", `'\\''`)}'`;
+/** Returns the command that grants or revokes exactly this ACL, or a description of that step. */
+export function aclCommandOf(verb: "grant" | "revoke", user: string, acl: AclBinding): string {
+  const { isPrefix, name, operation, resource } = acl;
+  const words = [user, operation, resourceWord(resource)];
+  if (resource === "cluster") return suggestCommand(`walrus cli ${verb}`, words);
+  // ⛔ The CLI would take such a name for a prefix.
+  if (!isPrefix && name.endsWith("*")) return "kafka-acls.sh, because the name is a literal";
+  return suggestCommand(`walrus cli ${verb}`, [...words, isPrefix ? `${name}*` : name]);
 }
 
 /** Returns a resource type as the CLI spells it. */

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
 import type { Resource } from "./acls.ts";
 import {
   CallTooLargeError,
@@ -28,9 +29,10 @@ export class UnknownTopicError extends Error {
    * @param advice Replaces the default advice.
    */
   constructor(readonly topic: string, advice?: string) {
+    const create = suggestCommand("walrus cli topics create", [topic]);
     const hint = topic.includes("/")
       ? "the topic or partition does not exist"
-      : `create it with "walrus cli topics create ${topic}", or see "walrus cli topics list"`;
+      : `create it with "${create}", or see "walrus cli topics list"`;
     super(`unknown topic ${topic}: ${advice ?? hint}`);
   }
 }

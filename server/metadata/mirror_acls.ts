@@ -10,6 +10,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
 import { type AclBinding, aclsText, RejectedError } from "../common/mod.ts";
 import { type AclState, applyMirrorAclsV3, type SourceAcls } from "./mirror_acls_v3.ts";
 import type { FormerSource, MirrorInfo } from "./mirror_info.ts";
@@ -69,7 +70,8 @@ export function requireLocalAcls(
     const acl = aclsText([owned]);
     throw new RejectedError(
       `nothing was changed, because the mirror ${name} copies "${acl}" of ${user} until its first promotion: ` +
-        `change it in the source, or make all ACLs local with walrus cli mirror start --name ${name} --no-acls`,
+        `change it in the source, or make all ACLs local with ` +
+        suggestCommand("walrus cli mirror start", [{ "--name": name, "--no-acls": true }]),
     );
   }
 }

@@ -22,7 +22,7 @@ import {
 } from "../common/mod.ts";
 import type { CommandOf, NodeInfo, ScramCredential } from "./command.ts";
 import type { Change } from "./outcome.ts";
-import type { Random } from "../../world/mod.ts";
+import { type Random, suggestCommand } from "../../world/mod.ts";
 
 export { ANONYMOUS, EVERYONE, OPERATIONS, RESOURCES } from "../common/mod.ts";
 
@@ -214,8 +214,8 @@ export class UserTable {
     if (user?.version !== expectedVersion) return `user ${name} was modified concurrently: retry`;
     if (credentials === null) this.byName.set(name, { ...user, old: null });
     else if (user.old !== null) {
-      return `user ${name} already has two passwords: when no client uses the older one, ` +
-        `run walrus cli users password ${name} --discard-old`;
+      return `user ${name} already has two passwords: when no client uses the older one, run ` +
+        suggestCommand("walrus cli users password", [name, { "--discard-old": true }]);
     } else {
       const old = { credentials: user.credentials, version: user.version };
       this.byName.set(name, { ...user, credentials, old, version: ++this.lastVersion });

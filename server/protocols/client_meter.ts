@@ -112,8 +112,13 @@ export class ClientMeter {
   /** Records an error that the client gets, and returns its text. */
   onError(text: string): string {
     if (this.#row === null) return text;
+    // ⛔ A suggested command whose end is cut off would act on another name.
+    const isCut = text.length > CLIENT_TEXT_CHARS_MAX.error;
     this.#row.lastError = {
-      text: clipped(text, CLIENT_TEXT_CHARS_MAX.error),
+      text: clipped(
+        isCut ? text.replace(/walrus cli .*/s, "…") : text,
+        CLIENT_TEXT_CHARS_MAX.error,
+      ),
       atMs: Math.round(this.#table!.clock.wallMs()),
     };
     return text;

@@ -8,7 +8,7 @@
  * @module
  */
 
-import type { Clock, Timer } from "../../world/mod.ts";
+import { type Clock, suggestCommand, type Timer } from "../../world/mod.ts";
 import { BoundedMap, UnavailableError } from "../common/mod.ts";
 import { defineService, type Endpoints, oneWay, serve } from "../rpc/mod.ts";
 import { counter, defineMetrics, type Metrics } from "../metrics/mod.ts";
@@ -180,7 +180,10 @@ export class StorageQuotas {
       throw new ThrottledError(
         `user ${user} has exceeded its quota of ${this.#deps.rateOf(user)} bytes per second ` +
           `for stored state: retry in ${Math.ceil(account.delayMs(cost.priority) / 1000)} s, ` +
-          `or raise the quota with walrus cli users quota ${user} --producer-byte-rate <bytes>`,
+          "or raise the quota with " +
+          suggestCommand("walrus cli users quota", [user, {
+            "--producer-byte-rate <bytes>": true,
+          }]),
       );
     });
   }

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
 import type { BucketReport, NodeStatus } from "./node_status.ts";
 import { type ClusterProblem, NAMED_MAX, spanText } from "./problem.ts";
 
@@ -160,8 +161,8 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     problems.push({
       severity: "warning",
       text: `the backup has not been verified for ${spanText(report.unverifiedMs)}`,
-      advice:
-        `Verify it now: walrus verify --bucket ${report.url}. See ${RUNBOOKS}/backup-unverified.md`,
+      advice: "Verify it now: " + suggestCommand("walrus verify", [{ "--bucket": report.url }]) +
+        `. See ${RUNBOOKS}/backup-unverified.md`,
     });
   }
   if (missing.length > 0) {

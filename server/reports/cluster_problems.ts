@@ -5,6 +5,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
 import { LOST_QUORUM_ADVICE, type NodeReport } from "../common/mod.ts";
 import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
@@ -144,7 +145,8 @@ function impairmentProblems({ nodes, queriedNode, statuses }: ClusterView): Clus
       ? "Repair its network or disk. Several nodes are affected, so check the links between them first. " +
         "If a link can't be repaired, stop only one of its ends, and run: walrus cli check"
       : `Repair its network or disk. It is tried again after a pause or a restart. ` +
-        `If a repair is impossible, stop it and run: walrus cli nodes remove ${node}`,
+        "If a repair is impossible, stop it and run: " +
+        suggestCommand("walrus cli nodes remove", [node]),
   }));
 }
 
@@ -223,7 +225,8 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
         text: `node ${queriedId} can't reach node ${id}`,
         advice: `Start it. If it is running, see the log of node ${queriedId} for the cause. ` +
           (hasRaftLeader(nodes)
-            ? `If it is permanently lost, remove it: walrus cli nodes remove ${id}`
+            ? "If it is permanently lost, remove it: " +
+              suggestCommand("walrus cli nodes remove", [id])
             : LOST_QUORUM_ADVICE),
       });
     }
@@ -238,7 +241,8 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
           "Wait while they move to other nodes. The node leaves the cluster when it is empty" +
           (isLive || isDeclaredLost
             ? ""
-            : `. If it has the only copy of a segment and never returns, run: walrus cli nodes remove ${id} --accept-loss`),
+            : ". If it has the only copy of a segment and never returns, run: " +
+              suggestCommand("walrus cli nodes remove", [id, { "--accept-loss": true }])),
       });
     }
     if (isLive && raftRole === "learner" && voters.includes(id)) {
@@ -352,7 +356,8 @@ function replicaAdvice({ expectedNodes, nodes, unhealthy }: ReplicaView): string
   if (down.length > 0) return `Start or replace the nodes that are down: ${listNames(down)}`;
   if (present < Math.min(expectedNodes, unhealthy.replicationFactorMax)) {
     return `The cluster has ${present} of ${expectedNodes} expected nodes: start or add the others, and wait for replication. ` +
-      `If the smaller size is intended, run: walrus cli nodes expect ${present}`;
+      "If the smaller size is intended, run: " +
+      suggestCommand("walrus cli nodes expect", [present]);
   }
   return unhealthy.hasRaisedFactor
     ? "Wait for replication to finish. segment.move.bytes.per.second throttles or pauses copies for a raised replication factor"
@@ -391,12 +396,13 @@ export function partitionProblems({ holes, offline }: UnhealthyPartitions): Clus
     const names = partitionsText(holes, holes.names.length);
     const count = segments(holes.segments);
     const example = holes.names[0];
+    const state = suggestCommand("walrus cli state", [example!]);
     problems.push({
       severity: "note",
       text: `${names}: the restored backup lacked ${count}, so reads of that range fail`,
       runbook: "restore.md",
       advice: "Reset consumers past the range, or trim the partition. " +
-        `walrus cli state ${example} shows the offsets. Queues and key lookups skip the range`,
+        `${state} shows the offsets. Queues and key lookups skip the range`,
     });
   }
   return problems;
@@ -428,9 +434,8 @@ export function singleReplicaProblems(
       : `${partitionsText(unreplicated)}: each message has only one copy`,
     runbook: isAlone ? "scaling.md" : "scaling.md#change-the-replication-factor",
     advice: "If a disk fails, only a backup can recover its messages. " +
-      (isAlone
-        ? "To replicate them, add nodes"
-        : "To replicate them, run: walrus cli topics replication TOPIC " + Math.min(3, nodeCount)),
+      (isAlone ? "To replicate them, add nodes" : "To replicate them, run: " +
+        suggestCommand("walrus cli topics replication", ["TOPIC", Math.min(3, nodeCount)])),
   }];
 }
 

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { quoteForShell } from "../../world/mod.ts";
+import { suggestCommand } from "../../world/mod.ts";
 import { counted, durationText } from "../../world/units.ts";
 import type { InspectedGroup, InspectedOffset, SampledGroup } from "./group_inspector.ts";
 import { CRASH_LOOP, restartsOf, STUCK_MS } from "./group_verdict.ts";
@@ -114,7 +114,9 @@ function stallText({ group, members, positions }: InspectedGroup, row: Inspected
   return `${who} is stuck ${where}: ` +
     `it ${symptom} committed nothing for ${time}. ${step}. ` +
     `Only if the log blames ${message}, stop the consumers and skip it${other}: ` +
-    `walrus cli groups reset ${quoteForShell(group)} ${nameOf(row)} --to ${row.nextOffset! + 1}`;
+    suggestCommand("walrus cli groups reset", [group, nameOf(row), {
+      "--to": row.nextOffset! + 1,
+    }]);
 }
 
 function openTransactions({ positions }: InspectedGroup): LagCause[] {

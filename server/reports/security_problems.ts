@@ -4,6 +4,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
 import { aclsText, ANONYMOUS, resourceText } from "../common/mod.ts";
 import { LOGIN_SOURCES, type MetadataState } from "../metadata/mod.ts";
 import { type ClusterProblem, listNames, NAMED_MAX, spanText } from "./problem.ts";
@@ -72,18 +73,19 @@ export function accessProblems(report: AccessReport): ClusterProblem[] {
       severity: "note",
       text: `unauthenticated clients have access through the ACLs of ${principals}: ${open}`,
       advice:
-        `When all clients authenticate, list the ACLs with walrus cli users list, and remove each, as in: walrus cli revoke ${ANONYMOUS} read topic NAME`,
+        "When all clients authenticate, list the ACLs with walrus cli users list, and remove each, as in: " +
+        suggestCommand("walrus cli revoke", [ANONYMOUS, "read", "topic", "NAME"]),
     });
   }
   if (total > 0) {
     const users = total === 1 ? "1 user" : `${total} users`;
     const listed = names.length > 0 ? `: ${listNames(names, { total })}` : "";
-    const name = names.length === 1 ? names[0] : "NAME";
+    const name = names.length === 1 ? names[0]! : "NAME";
     problems.push({
       severity: "note",
       text: `the old password is still valid for ${users}${listed}`,
-      advice:
-        `When all clients use the new password, run: walrus cli users password ${name} --discard-old`,
+      advice: "When all clients use the new password, run: " +
+        suggestCommand("walrus cli users password", [name, { "--discard-old": true }]),
     });
   }
   return problems;

@@ -6,6 +6,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../world/mod.ts";
 import {
   type OpenTransaction,
   type TransactionsReport,
@@ -184,7 +185,7 @@ function problemOf(row: Row): ClusterProblem {
   const impact = waiting.length === 0 ? "" : `: it blocks read_committed consumers of ${blocked}` +
     (groups.length === 0 ? "" : ` (groups: ${listNames(groups)})`);
   const text = `the transaction ${subject} has been open for ${seconds(openMs)}${impact}`;
-  const abort = `walrus cli transactions abort ${producerId}`;
+  const abort = suggestCommand("walrus cli transactions abort", [`${producerId}`]);
   if (state === "hanging") {
     const advice =
       `It is hanging: the coordinator has no record of it, so it never times out. Abort it: ${abort}`;

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { AssertionError, DiskError } from "../../world/mod.ts";
+import { AssertionError, DiskError, suggestCommand } from "../../world/mod.ts";
 import { brandErrors } from "../../world/error_brands.ts";
 
 /** The log was deleted, the store is closed, or an append targeted a sealed log. */
@@ -40,9 +40,11 @@ export function preserveDirectoryAdvice(
   nodeId?: number,
   { isRestorable = true }: { isRestorable?: boolean } = {},
 ): string {
-  const remove = nodeId === undefined ? "nodes remove" : `nodes remove ${nodeId}`;
+  const remove = nodeId === undefined
+    ? "walrus cli nodes remove"
+    : suggestCommand("walrus cli nodes remove", [nodeId]);
   return "Move the data directory aside and keep it: it may be the last copy. " +
-    `If other nodes have replicas, remove this node (walrus cli ${remove}) and start it with a new directory and ` +
+    `If other nodes have replicas, remove this node (${remove}) and start it with a new directory and ` +
     "--join to replicate the data again. If no quorum is left, restore a backup, or " +
     (isRestorable ? "run walrus restore --from-dir <path>" : "use another node's directory") +
     ": see docs/operating/runbooks/quorum-lost.md.";
@@ -215,7 +217,9 @@ export class UnusableDirectoryError extends ForeignDirectoryError {
     this.isRestorable = isRestorable;
   }
 
-  /** Replaces the advice for a node, here and in `thrown`, which is this error or has it as cause. */
+  /**
+   * Replaces the advice for a node, here and in `thrown`, which is this error or has it as cause.
+   */
   adviseForLibrary(thrown: Error): void {
     const former = this.message;
     const message = `${this.problem} Keep the directory: it may be the last copy. ` +

@@ -75,7 +75,7 @@ const CLUSTER_FILES = [
   ...clusterFiles("protocol", "real_logs", "rollover", "crash", "shared_cursor", "multi_topic"),
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
   ...clusterFiles("server_certificates", "cli_login", "sink", "shared_connection", "topic_rules"),
-  ...clusterFiles("hostile_names", "http_close", "foreign_directories"),
+  ...clusterFiles("hostile_names", "http_close", "foreign_directories", "suggested_commands"),
 ];
 
 /** Builds the executable, and tests a cluster of it. */

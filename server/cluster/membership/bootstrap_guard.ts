@@ -13,6 +13,7 @@ import {
   LogLimiter,
   type Random,
   sleep,
+  suggestCommand,
 } from "../../../world/mod.ts";
 import { LOST_QUORUM_ADVICE, type NodeConfig } from "../../common/mod.ts";
 import { bootstrapCluster, type Identity } from "./identity.ts";
@@ -120,11 +121,13 @@ function claimText(
   const member = isNodeIdImplicit
     ? "a member at this node's --raft-port"
     : `node ${nodeId} as a member`;
-  const id = isNodeIdImplicit ? "<id>" : nodeId;
+  const remove = isNodeIdImplicit
+    ? "walrus cli nodes remove <id>"
+    : suggestCommand("walrus cli nodes remove", [nodeId]);
   return `bootstrap is delayed: node ${caller} at ${formatAddress(raftAddress)} reports that ` +
     `its cluster ${clusterId} has ${member}, but the data directory is empty. ` +
-    `Check that the correct volume is mounted. If the data is lost, run walrus cli ` +
-    `nodes remove ${id} in that cluster, and start this node with --join. ${LOST_QUORUM_ADVICE}. ` +
+    `Check that the correct volume is mounted. If the data is lost, run ${remove} ` +
+    `in that cluster, and start this node with --join. ${LOST_QUORUM_ADVICE}. ` +
     `If this node has left that cluster, take its address out of the others' --join. ` +
     `If you don't recognize node ${caller}, block its access to ` +
     `this port, or give all nodes a --cluster-password-file`;

@@ -7,7 +7,12 @@
  */
 
 import { RecordReader } from "../../../storage/mod.ts";
-import { isObjectStoreError, listObjects, MalformedError } from "../../../world/mod.ts";
+import {
+  isObjectStoreError,
+  listObjects,
+  MalformedError,
+  suggestCommand,
+} from "../../../world/mod.ts";
 import type { FoldedRange, PartitionInfo, UnfoldedSegment } from "../../metadata/mod.ts";
 import { decodeControl } from "../../replication/mod.ts";
 import type { BackupSource } from "./backup_records.ts";
@@ -85,7 +90,7 @@ export async function segmentsFromObjects(
   }
   throw new MalformedError(
     "the manifest can't be rebuilt, because segment objects are missing too. Restore them, or delete these and all " +
-      `older messages: walrus cli topics trim ${partition.name} ${endOffset}`,
+      "older messages: " + suggestCommand("walrus cli topics trim", [partition.name, endOffset]),
   );
 }
 

@@ -11,12 +11,11 @@
 
 import {
   type AclBinding,
+  aclCommandOf,
   aclsText,
   forEachConcurrently,
   isSuperuserAcl,
   operationsAllowedBy,
-  resourceWord,
-  shellWordOf,
   UnavailableError,
 } from "../../common/mod.ts";
 import {
@@ -365,9 +364,9 @@ export class AclSync {
       return "Its name is a literal, so change it with kafka-acls.sh";
     }
     if (type === "added" || type === "opensPromoted") {
-      return `To apply it, run: ${commandFor("grant", { user, acl })}`;
+      return `To apply it, run: ${aclCommandOf("grant", user, acl)}`;
     }
-    const revoke = commandFor("revoke", { user, acl });
+    const revoke = aclCommandOf("revoke", user, acl);
     const promoted = acl.isPrefix ? coveredTopics(acl, this.#promoted) : [];
     const copies = coveredTopics(acl, this.#copies);
     if (promoted.length + copies.length > REPLACEMENTS_MAX) {
@@ -376,7 +375,7 @@ export class AclSync {
     const grants = [
       ...promoted.map((name) => ({ ...acl, name, isPrefix: false })),
       ...copies.flatMap((topic) => this.#rights!.granted(acl, { topic, user })),
-    ].map((each) => commandFor("grant", { user, acl: each }));
+    ].map((each) => aclCommandOf("grant", user, each));
     const condition = type === "exposes"
       ? "To apply that"
       : "Unless a client that has moved needs it";
@@ -398,13 +397,4 @@ function coveredTopics(acl: AclBinding, topics: readonly string[]): string[] {
 
 function textOf({ acl, user }: Grant): string {
   return `"${aclsText([acl])}" of ${user}`;
-}
-
-/** ⛔ The command is pasted into a shell, and the names are the source's. */
-function commandFor(verb: "grant" | "revoke", { acl, user }: Grant): string {
-  const { isPrefix, name, operation, resource } = acl;
-  const words = [user, operation, resourceWord(resource)];
-  if (resource !== "cluster") words.push(isPrefix ? `${name}*` : name);
-  if (words.some((word) => word.startsWith("-"))) words.unshift("--");
-  return `walrus cli ${verb} ${words.map(shellWordOf).join(" ")}`;
 }

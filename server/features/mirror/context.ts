@@ -4,6 +4,7 @@
  * @module
  */
 
+import { type CommandArgument, suggestCommand } from "../../../world/mod.ts";
 import {
   excluderOf,
   type MetadataState,
@@ -92,9 +93,12 @@ export function isRecreated({ sourceId }: { sourceId: string }, { id }: SourceTo
   return sourceId !== "" && id !== "" && id !== sourceId;
 }
 
-/** Returns the command line for a subcommand, such as `skip orders`. */
-export function commandOf(mirror: string, words: string): string {
-  return `walrus cli mirror ${words}${mirror === "default" ? "" : ` --name ${mirror}`}`;
+/**
+ * Returns the command line for a subcommand of a mirror, such as `skip` with the topic `orders`.
+ */
+export function commandOf(mirror: string, subcommand: string, ...args: CommandArgument[]): string {
+  const name = mirror === "default" ? {} : { "--name": mirror };
+  return suggestCommand(`walrus cli mirror ${subcommand}`, [...args, name]);
 }
 
 /** Whether the name of a Kafka error code says that the source lacks the topic. */

@@ -171,7 +171,7 @@ export class MirrorAdmin implements Mirrors {
     }, COMMAND_LIMIT);
     const diverged = topics.find((topic) => topic.mirror?.stops.some((stop) => !isSkippable(stop)));
     if (partitions > 0 || diverged === undefined) return { partitions };
-    const recopyCommand = commandOf(mirror, `recopy ${diverged.name}`);
+    const recopyCommand = commandOf(mirror, "recopy", diverged.name);
     throw new RejectedError(
       `the copy of ${diverged.name} has records that the source no longer has, so it can't continue: run ${recopyCommand}`,
     );

@@ -99,7 +99,7 @@ function problemOf(
   { name, nowMs }: { name: string; nowMs: number },
 ): NodeProblem | null {
   const topic = info.topic.name;
-  const recopy = commandOf(name, `recopy ${topic}`);
+  const recopy = commandOf(name, "recopy", topic);
   if (stop?.isSkipping === false) {
     // Skipping a tombstone would keep a deleted key forever, while the source still has all current
     // values.
@@ -107,7 +107,7 @@ function problemOf(
       ? `Raise delete.retention.ms in the source if a copy takes longer, and run: ${recopy}`
       : !isSkippable(stop)
       ? `To delete the copy and copy the topic again, run: ${recopy}`
-      : `To continue without these records, run: ${commandOf(name, `skip ${topic}`)}`;
+      : `To continue without these records, run: ${commandOf(name, "skip", topic)}`;
     return { kind: "stopped", text: stop.text, advice, forMs: 0 };
   }
   if (failure !== null && nowMs - failure.sinceMs >= REPORTED_AFTER_MS) {

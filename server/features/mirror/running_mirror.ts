@@ -231,7 +231,8 @@ export class RunningMirror implements MirrorSession {
       const pattern = [exclude, ...patterns].filter(Boolean).join("|");
       const command = commandOf(
         name,
-        `start --exclude '${pattern.length > PATTERN_CHARS_MAX ? "PATTERN" : pattern}'`,
+        "start",
+        { "--exclude": pattern.length > PATTERN_CHARS_MAX ? "PATTERN" : pattern },
       );
       return {
         kind: "failing",

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { suggestCommand } from "../../../world/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { parsePartitionName } from "../../metadata/mod.ts";
 import type { KeptTail } from "../../replication/mod.ts";
@@ -23,7 +24,9 @@ export function tailDamageOf(tail: KeptTail, nodeId: number): DamagedSegment {
     segment: target.segment,
     state: "lost",
     problem: null,
-    dumpCommand: `walrus dump '${topic}/${index}' --tails --json --data-dir <path>`,
+    dumpCommand: suggestCommand("walrus dump", [`${topic}/${index}`, {
+      "--tails --json --data-dir <path>": true,
+    }]),
     lostOffsetCount: endOffset - firstOffset,
     lost: [{ firstOffset, endOffset, fromMs: null, untilMs: null }],
     effects: [

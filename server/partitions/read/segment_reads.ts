@@ -7,7 +7,7 @@
  */
 
 import { OutOfRangeError } from "../../../storage/mod.ts";
-import { sleep } from "../../../world/mod.ts";
+import { sleep, suggestCommand } from "../../../world/mod.ts";
 import {
   errorCodeOf,
   READ_BYTES_MAX,
@@ -210,9 +210,10 @@ async function callReplicas(
   request: ReadRequest,
 ): Promise<LocatedMessages> {
   if (segment.replicas.length === 0) {
+    const state = suggestCommand("walrus cli state", [request.partition]);
     throw new RemoteCorruptionError(
       `segment ${segment.number} of ${request.partition} is lost because it was missing from the restored ` +
-        `backup: seek past it (walrus cli state ${request.partition} shows its offsets)`,
+        `backup: seek past it (${state} shows its offsets)`,
     );
   }
   // Prefer the best rank, and then the local zone.
