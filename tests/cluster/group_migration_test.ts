@@ -9,7 +9,7 @@ import { Clients, install, type Side } from "../conformance/mirror/clients.ts";
 import { KafkaCluster } from "../conformance/mirror/kafka_cluster.ts";
 import { type Application, Deployment, type Protocol } from "../conformance/rolling/deployment.ts";
 import { installMembers } from "../conformance/rolling/member.ts";
-import { connectKafka, pause, stepsOf, until, withCluster } from "./mod.ts";
+import { connectKafka, stepsOf, until, whileWriting, withCluster } from "./mod.ts";
 
 const IS_KAFKA = Deno.args.includes("kafka");
 /**
@@ -65,7 +65,8 @@ Deno.test("Groups roll to the consumer protocol and back, while their coordinato
       for (const { group } of APPLICATIONS) await untilConverted(brokers, { group, converted });
     };
 
-    await underLoad(() => run("write input none 10"), async () => {
+    const write = () => run("write input none 10");
+    await whileWriting({ write, intervalMs: WRITE_INTERVAL_MS }, async () => {
       await step("classic members start", async () => {
         await deploy(LEADER_INDEX, "classic");
         await Promise.all(deployments.map((each) => each.untilProgress()));
@@ -119,19 +120,6 @@ async function withBrokers(test: (brokers: Brokers) => Promise<void>): Promise<v
     kill: (index) => kafka.killBroker(index),
     restart: (index) => kafka.startBroker(index),
   });
-}
-
-/** Repeats `write` until `work` ends. */
-async function underLoad(write: () => Promise<unknown>, work: () => Promise<void>): Promise<void> {
-  let isWorking = true;
-  const working = work().finally(() => {
-    isWorking = false;
-  });
-  const writing = (async () => {
-    while (isWorking) await Promise.all([write(), pause(WRITE_INTERVAL_MS)]);
-  })();
-  await Promise.allSettled([working, writing]);
-  await Promise.all([writing, working]);
 }
 
 async function ask<T>(port: number, request: (kafka: KafkaConnection) => Promise<T>): Promise<T> {

@@ -147,6 +147,22 @@ export async function until(
   }
 }
 
+/** Repeats `write` until `work` ends. */
+export async function whileWriting(
+  { intervalMs, write }: { write: () => Promise<unknown>; intervalMs: number },
+  work: () => Promise<void>,
+): Promise<void> {
+  let isWorking = true;
+  const working = work().finally(() => {
+    isWorking = false;
+  });
+  const writing = (async () => {
+    while (isWorking) await Promise.all([write(), pause(intervalMs)]);
+  })();
+  await Promise.allSettled([working, writing]);
+  await Promise.all([writing, working]);
+}
+
 /** Waits until `more` additional messages are acknowledged. */
 export async function untilAcknowledged(history: History, more: number): Promise<void> {
   const goal = history.count("ok") + more;

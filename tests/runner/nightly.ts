@@ -242,10 +242,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
     )],
   },
   "kafka-clients": {
-    summary: "scenarios with Kafka's clients, also hostile ones and a change of group protocol",
+    summary: "scenarios with Kafka's clients: hostile ones, lost responses, group migration",
     phases: () => [oneByOne(
       ...kafkaSteps("clients", "compacted", "logins", "transactions", "zones-3", "hostile"),
-      ...clusterFiles("group_migration").map(fileStep),
+      ...clusterFiles("group_migration", "lost_responses").map(fileStep),
     )],
   },
   "kafka-suites": {

@@ -7,8 +7,8 @@
 import assert from "node:assert/strict";
 import { type Commands, Member } from "./member.ts";
 
-/** A value of `group.protocol`. */
-export type Protocol = "classic" | "consumer";
+/** A value of `group.protocol`, or `share` for a share consumer. */
+export type Protocol = "classic" | "consumer" | "share";
 
 /** What a deployment runs. */
 export interface Application {

@@ -2,7 +2,7 @@
  * Runs `Rolling.java`, `rolling.py` or `rolling.go`. Each consumes the topic `input` until SIGTERM,
  * and exits with a failure if its library reports an error. The arguments are:
  *
- *     BOOTSTRAP GROUP classic|consumer eager|cooperative INSTANCE_ID TRANSACTIONAL_ID
+ *     BOOTSTRAP GROUP classic|consumer|share eager|cooperative INSTANCE_ID TRANSACTIONAL_ID
  *
  * The ids may be empty. A member with a transactional id is a copier: it writes the position of
  * each record, `PARTITION/OFFSET`, to the topic `GROUP`. The output lines are:
@@ -12,6 +12,11 @@
  *     interrupted
  *     processed POSITION
  *     aborted REASON
+ *
+ * Java and librdkafka can be share consumers. These also consume the topic `other`, whose positions
+ * are `other/PARTITION/OFFSET`. They report each delivery as processed, and release a record whose
+ * value is `poison`. They commit after every second batch, so that acknowledgements are sent in both
+ * ShareFetch and ShareAcknowledge requests. They ignore failed acknowledgements.
  *
  * @module
  */

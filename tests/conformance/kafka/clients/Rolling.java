@@ -15,6 +15,10 @@ public class Rolling implements ConsumerRebalanceListener {
   public static void main(String[] args) {
     Signal.handle(new Signal("TERM"), signal -> isStopping = true);
     var group = args[1];
+    if (args[2].equals("share")) {
+      share(args[0], group);
+      return;
+    }
     var isCopier = !args[5].isEmpty();
     var settings = new HashMap<String, Object>(Map.of("bootstrap.servers", args[0], "group.id", group,
         "group.protocol", args[2], "auto.offset.reset", "earliest", "enable.auto.commit", !isCopier));
@@ -29,6 +33,22 @@ public class Rolling implements ConsumerRebalanceListener {
         var records = consumer.poll(Duration.ofMillis(200));
         if (records.isEmpty() || isCopier && !copy(producer, consumer, records)) continue;
         for (var record : records) System.out.println("processed " + positionOf(record));
+      }
+    }
+  }
+
+  static void share(String bootstrap, String group) {
+    Map<String, Object> settings =
+        Map.of("bootstrap.servers", bootstrap, "group.id", group, "share.acknowledgement.mode", "explicit");
+    try (var consumer = new KafkaShareConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+      consumer.subscribe(List.of("input", "other"));
+      for (int batches = 0; !isStopping;) {
+        var records = consumer.poll(Duration.ofMillis(200));
+        for (var record : records) {
+          System.out.println("processed " + positionOf(record));
+          consumer.acknowledge(record, record.value().equals("poison") ? AcknowledgeType.RELEASE : AcknowledgeType.ACCEPT);
+        }
+        if (!records.isEmpty() && ++batches % 2 == 0) consumer.commitSync();
       }
     }
   }
@@ -58,7 +78,7 @@ public class Rolling implements ConsumerRebalanceListener {
   }
 
   static String positionOf(ConsumerRecord<?, ?> record) {
-    return record.partition() + "/" + record.offset();
+    return (record.topic().equals("input") ? "" : record.topic() + "/") + record.partition() + "/" + record.offset();
   }
 
   static void report(String event, Collection<TopicPartition> partitions) {

@@ -1,6 +1,6 @@
 """A group member for tests/conformance/rolling/member.ts, which describes the arguments and the output."""
 import signal, sys, threading, time
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import AcknowledgeType, Consumer, KafkaException, Producer, ShareConsumer, TopicPartition
 
 bootstrap, group, protocol, rebalance, instance_id, transactional_id = sys.argv[1:]
 stopping = threading.Event()
@@ -18,7 +18,7 @@ def reporter(event):
 
 
 def position_of(message):
-    return f"{message.partition()}/{message.offset()}"
+    return f"{message.topic()}/{message.partition()}/{message.offset()}".removeprefix("input/")
 
 
 def repeated(call):
@@ -48,6 +48,26 @@ def copy():
     messages.clear()
 
 
+def share():
+    with ShareConsumer({**common, "group.id": group, "share.acknowledgement.mode": "explicit"}) as consumer:
+        consumer.subscribe(["input", "other"])
+        batches = 0
+        while not stopping.is_set():
+            batch = consumer.poll(0.2)
+            for message in batch:
+                if message.error():
+                    raise KafkaException(message.error())
+                print("processed", position_of(message))
+                consumer.acknowledge(message, AcknowledgeType.RELEASE if message.value() == b"poison" else AcknowledgeType.ACCEPT)
+            if len(batch) > 0:
+                batches += 1
+                if batches % 2 == 0:
+                    consumer.commit_sync()
+
+
+if protocol == "share":
+    share()
+    sys.exit()
 settings = {**common, "group.id": group, "group.protocol": protocol, "auto.offset.reset": "earliest",
             "enable.auto.commit": not transactional_id}
 if (protocol, rebalance) == ("classic", "cooperative"):
