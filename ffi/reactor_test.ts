@@ -127,3 +127,39 @@ testReactor("does no work while idle", async (reactor) => {
   }
   assert.equal(reactor.turns, before);
 });
+
+testReactor("acknowledges a frame's length at once, and nothing else", async ({ sockets }) => {
+  const [IPPROTO_TCP, TCP_QUICKACK] = [6, 12];
+  const libc = Deno.dlopen("libc.so.6", {
+    getsockopt: { parameters: ["i32", "i32", "i32", "buffer", "buffer"], result: "i32" },
+    setsockopt: { parameters: ["i32", "i32", "i32", "buffer", "u32"], result: "i32" },
+  });
+  const port = Int32Array.of(0);
+  const listener = sockets.walrus_listen(new TextEncoder().encode("127.0.0.1\0"), port, 60);
+  using client = await Deno.connect({ hostname: "127.0.0.1", port: port[0]! });
+  let fd = -1;
+  for (; fd < 0; await pauseMs(1)) fd = sockets.walrus_accept(listener, new Uint8Array(128));
+
+  /** Receives on a socket that delays its acknowledgements. Returns whether it has stopped that. */
+  const isAcknowledged = async ({ bufferBytes, sentBytes }: Record<string, number>) => {
+    await client.write(new Uint8Array(sentBytes!));
+    for (;; await pauseMs(1)) {
+      // The first call sends a pending acknowledgement, whose timer would also end the delay.
+      for (const isQuick of [1, 0]) {
+        libc.symbols.setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, Int32Array.of(isQuick), 4);
+      }
+      if (sockets.walrus_receive(fd, new Uint8Array(bufferBytes!), bufferBytes!) > 0) break;
+    }
+    const isQuick = Int32Array.of(0);
+    libc.symbols.getsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, isQuick, Int32Array.of(4));
+    return isQuick[0] === 1;
+  };
+  try {
+    assert.equal(await isAcknowledged({ sentBytes: 4, bufferBytes: 100 }), true);
+    assert.equal(await isAcknowledged({ sentBytes: 9, bufferBytes: 100 }), false, "a whole frame");
+    assert.equal(await isAcknowledged({ sentBytes: 4, bufferBytes: 4 }), false, "a frame's end");
+  } finally {
+    for (const each of [fd, listener]) sockets.walrus_close(each);
+    libc.close();
+  }
+});

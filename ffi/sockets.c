@@ -20,6 +20,8 @@
 /* Limit of unsent bytes per socket (TCP_NOTSENT_LOWAT); bytes in flight don't count. Without it, the kernel buffers
  * 4 MB for each client that stops reading, and charges that memory to the node's container. */
 #define UNSENT_BYTES_MAX (256 * 1024)
+/* Size of the length that begins each frame, in the text protocol and in Kafka's. */
+#define FRAME_LENGTH_BYTES 4
 /* A getaddrinfo error, which is negative, is returned added to this base. */
 #define UNKNOWN_HOST (-10000)
 
@@ -147,11 +149,19 @@ EXPORT int32_t walrus_accept(int32_t fd, char *remote) {
   return accepted;
 }
 
-/* Returns the number of bytes received, or 0 at end of stream. */
+/*
+ * Returns the number of bytes received, or 0 at end of stream.
+ *
+ * If only a frame's length has arrived, this acknowledges it at once. A client that writes the length and the body in
+ * two calls holds the body back until then (Nagle's algorithm). The kernel would delay the acknowledgement by 40 ms,
+ * because it expects a response to carry it.
+ */
 EXPORT int32_t walrus_receive(int32_t fd, uint8_t *into, uint32_t length) {
   ssize_t count;
   do count = recv(fd, into, length, MSG_DONTWAIT);
   while (count < 0 && errno == EINTR);
+  /* A read that fills its buffer is the end of a large frame, or has left more bytes in the socket. */
+  if (count == FRAME_LENGTH_BYTES && count < length) setsockopt(fd, IPPROTO_TCP, TCP_QUICKACK, &(int){1}, sizeof(int));
   return count < 0 ? -errno : (int32_t)count;
 }
 
