@@ -63,8 +63,8 @@ export class NodeNetwork implements Pick<Network, "connect"> {
   }
 
   /**
-   * Returns the addresses of a name that stands for several nodes. Returns none if the choice is
-   * better left to the runtime, or the lookup fails. `connect` then reports the reason.
+   * Returns the addresses of a name. Returns none if a connection can't use them, or if the lookup
+   * fails. `connect` then reports the reason.
    */
   async addressesOf(host: string, { timeoutMs }: { timeoutMs: number }): Promise<string[]> {
     if (isIP(host) !== 0 || !canDialIp({ hasIdentity: this.#identity !== undefined })) return [];
@@ -72,9 +72,7 @@ export class NodeNetwork implements Pick<Network, "connect"> {
       const timer = setTimeout(() => resolve([]), timeoutMs);
       resolveHost(host).then(resolve, () => resolve([])).finally(() => clearTimeout(timer));
     });
-    const ips = [...new Set(found)];
-    // One address of each family, as `localhost` has, is one node.
-    return ips.length > new Set(ips.map(isIP)).size ? ips : [];
+    return [...new Set(found)];
   }
 }
 

@@ -6,6 +6,10 @@
  * always take the first address that accepts TCP, which the kernel also does for a hung process.
  * The name is looked up for each new connection, so the nodes follow changes of its addresses.
  *
+ * If a name has addresses of both IP versions, the version with more of them gives the nodes, and
+ * each node gets one of the others as its fallback. A network may drop all packets of one version,
+ * and the client would otherwise wait for each of those addresses in turn.
+ *
  * @module
  */
 
@@ -13,15 +17,18 @@ import type { Clock } from "../world/clock.ts";
 import type { DialAddress } from "../world/network.ts";
 import type { Endpoint } from "./addresses.ts";
 
+/** Connections that start within this time of a lookup's end share it, in milliseconds. */
+export const LOOKUP_REUSE_MS = 100;
+
 /** A node and its failure state. The nodes of one name share the object `address`. */
 export interface NodeState extends Endpoint {
-  /** The node's own address, if its name has several. */
+  /** The node's own address, once its name has been looked up. */
   ip?: string | undefined;
   /** Time of the last failed request. Connections that have been idle since then may be broken. */
   failedMs: number;
 }
 
-/** Returns the addresses of a name that stands for several nodes, or else none. Never rejects. */
+/** Returns the addresses of a name, or none if they are unknown. Never rejects. */
 export type LookUp = (host: string) => Promise<readonly string[]>;
 
 /** Tracks a client's preferred node. `Dispatcher` and `HttpTransport` report failures to it. */
@@ -32,7 +39,8 @@ export class NodeSelector {
   readonly #lookUp: LookUp | null;
   #preferred = 0;
   #hasLookedUp = false;
-  #firstLookup: Promise<unknown> | null = null;
+  /** The last lookup of each name. */
+  readonly #lookups: Map<string, { ips: Promise<readonly string[]>; untilMs: number }> = new Map();
 
   constructor(endpoints: readonly Endpoint[], clock: Clock, lookUp: LookUp | null = null) {
     this.#nodes = endpoints.map((endpoint) => ({ ...endpoint, failedMs: -Infinity }));
@@ -52,8 +60,7 @@ export class NodeSelector {
 
   /** Looks up the only name, so that the first request can already fail over. */
   async discover(): Promise<void> {
-    this.#firstLookup ??= this.locate(this.#nodes[0]!);
-    await this.#firstLookup;
+    await this.locate(this.#nodes[0]!);
   }
 
   /** Returns all nodes, starting with the preferred one. */
@@ -64,13 +71,24 @@ export class NodeSelector {
   /** Returns the address for a new connection to the node, and updates the nodes of its name. */
   async locate(node: NodeState): Promise<DialAddress> {
     const { address, url } = node;
-    const ips = await this.#lookUp?.(address.host) ?? [];
+    const found = this.#lookUp === null ? [] : await this.#sharedLookUp(address.host, this.#lookUp);
+    const [ips, others] = splitByVersion(found);
     this.#hasLookedUp = true;
     const known = this.#nodes.filter((each) => each.address === address);
     const added = ips.filter((ip) => !known.some((each) => each.ip === ip));
     for (const each of known) if (!ips.includes(each.ip!)) each.ip = added.shift();
     for (const ip of added) this.#nodes.push({ address, url, ip, failedMs: -Infinity });
-    return node.ip === undefined ? address : { ...address, ip: node.ip };
+    if (node.ip === undefined) return address;
+    return { ...address, ip: node.ip, fallbackIp: others[known.indexOf(node) % others.length] };
+  }
+
+  #sharedLookUp(host: string, lookUp: LookUp): Promise<readonly string[]> {
+    const last = this.#lookups.get(host);
+    if (last !== undefined && this.#clock.nowMs() < last.untilMs) return last.ips;
+    const lookup = { ips: lookUp(host), untilMs: Infinity };
+    void lookup.ips.then(() => lookup.untilMs = this.#clock.nowMs() + LOOKUP_REUSE_MS);
+    this.#lookups.set(host, lookup);
+    return lookup.ips;
   }
 
   /**
@@ -81,4 +99,14 @@ export class NodeSelector {
     node.failedMs = this.#clock.nowMs();
     if (node === this.#nodes[this.#preferred]) this.#preferred = (this.#preferred + 1) % this.count;
   }
+}
+
+/**
+ * Returns the addresses of the more frequent IP version, or else of the first, and then the others.
+ */
+function splitByVersion(ips: readonly string[]): [string[], string[]] {
+  const isLikeFirst = (ip: string) => ip.includes(":") === ips[0]!.includes(":");
+  const first = ips.filter(isLikeFirst);
+  const second = ips.filter((ip) => !isLikeFirst(ip));
+  return first.length >= second.length ? [first, second] : [second, first];
 }

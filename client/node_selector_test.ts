@@ -7,16 +7,14 @@ import { parseAddress } from "../world/network.ts";
 import { parseEndpoints } from "./addresses.ts";
 import { WalrusClient } from "./client.ts";
 import { NodeNetwork } from "./node_network.ts";
-import { NodeSelector } from "./node_selector.ts";
+import { LOOKUP_REUSE_MS, NodeSelector } from "./node_selector.ts";
 
 Deno.test("NodeSelector follows the addresses of a name, and keeps their order", async () => {
   let ips = ["a", "b"];
-  const nodes = new NodeSelector(
-    parseEndpoints("db:1"),
-    new SimClock(),
-    () => Promise.resolve(ips),
-  );
+  const clock = new SimClock();
+  const nodes = new NodeSelector(parseEndpoints("db:1"), clock, () => Promise.resolve(ips));
   const located = async () => {
+    await clock.runFor(LOOKUP_REUSE_MS);
     await nodes.locate(nodes.candidates()[0]!);
     return nodes.candidates().map(({ ip }) => ip);
   };
@@ -27,8 +25,35 @@ Deno.test("NodeSelector follows the addresses of a name, and keeps their order",
   assert.deepEqual(await located(), [undefined, "b", "c"]);
 });
 
-Deno.test("NodeNetwork takes localhost for one node", async () => {
-  assert.deepEqual(await new NodeNetwork().addressesOf("localhost", { timeoutMs: 60_000 }), []);
+Deno.test("NodeSelector gives each node an address of both IP versions, with one lookup", async () => {
+  const cases = {
+    "::1 1": ["::1 1"],
+    "::1 ::2 ::3 1 2": ["::1 1", "::2 2", "::3 1"],
+    "::1 1 2": ["1 ::1", "2 ::1"],
+    "1": ["1 undefined"],
+  };
+  for (const [ips, wanted] of Object.entries(cases)) {
+    let lookups = 0;
+    const nodes = new NodeSelector(parseEndpoints("db:1"), new SimClock(), () => {
+      lookups++;
+      return Promise.resolve(ips.split(" "));
+    });
+    await nodes.discover();
+    const located = await Promise.all(nodes.candidates().map((node) => nodes.locate(node)));
+    assert.deepEqual(located.map(({ fallbackIp, ip }) => `${ip} ${fallbackIp}`), wanted);
+    assert.equal(lookups, 1);
+  }
+});
+
+Deno.test("NodeNetwork connects to the fallback address if the first one fails", async () => {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const address = {
+    host: "db.invalid",
+    ip: "::1",
+    fallbackIp: "127.0.0.1",
+    port: listener.addr.port,
+  };
+  (await new NodeNetwork().connect(address, { timeoutMs: 60_000 })).close();
 });
 
 Deno.test({
@@ -60,7 +85,7 @@ Deno.test({
       );
       const network = new NodeNetwork({ authority: read(files.authority) });
       const connect = (host: string) => {
-        const address = { host, ip: "127.0.0.1", port: server.addr.port };
+        const address = { host, ip: "::1", fallbackIp: "127.0.0.1", port: server.addr.port };
         return network.connect(address, { timeoutMs: 60_000 });
       };
       (await connect("127.0.0.1")).close();

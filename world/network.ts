@@ -13,8 +13,10 @@ export interface Address {
 
 /** The target of an outgoing connection. */
 export interface DialAddress extends Address {
-  /** The address of `host` to connect to, if it has several. TLS still verifies `host`. */
-  ip?: string;
+  /** The address of `host` to connect to, without a lookup. TLS still verifies `host`. */
+  ip?: string | undefined;
+  /** An address of the other IP version, for the case that `ip` doesn't respond soon (RFC 8305). */
+  fallbackIp?: string | undefined;
 }
 
 /**

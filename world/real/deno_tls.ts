@@ -24,6 +24,9 @@ import { CLOSED_EARLY, NO_TLS, type TlsOptions } from "./socket_connection.ts";
 import { networkErrorFrom } from "./tcp_network.ts";
 import { clearTimeout, setTimeout } from "./timers.ts";
 
+/** Time after which a connection tries `DialAddress.fallbackIp`, in milliseconds. */
+const FALLBACK_MS = 500;
+
 /**
  * Resolves when the server is verified. `timeoutMs` includes the handshake.
  * @throws {NetworkError}
@@ -60,7 +63,7 @@ export function connectDenoTls(
 }
 
 async function openSocket(
-  { host: hostname, ip = hostname, port }: DialAddress,
+  { fallbackIp, host: hostname, ip = hostname, port }: DialAddress,
   tls: TlsOptions,
   signal: AbortSignal,
 ): Promise<Deno.TlsConn> {
@@ -71,7 +74,13 @@ async function openSocket(
   };
   // Only `connectTls` takes a client certificate, but it has no socket options.
   if (tls.identity) return await Deno.connectTls({ ...options, ...tls.identity, port });
-  const tcp = await Deno.connect({ hostname: ip, port, signal });
+  // `Deno.connect` takes only one address. This falls back as `node:net` does.
+  const firstSignal = fallbackIp
+    ? AbortSignal.any([signal, AbortSignal.timeout(FALLBACK_MS)])
+    : signal;
+  const tcp = await Deno.connect({ hostname: ip, port, signal: firstSignal }).catch((error) =>
+    fallbackIp ? Deno.connect({ hostname: fallbackIp, port, signal }) : Promise.reject(error)
+  );
   try {
     tcp.setNoDelay(true);
     tcp.setKeepAlive(true);

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { connect, isIP, type Socket } from "node:net";
+import { connect, isIP, type Socket, type TcpNetConnectOpts } from "node:net";
 import { checkServerIdentity, connect as connectTls } from "node:tls";
 import {
   type Connection,
@@ -14,7 +14,7 @@ import {
   networkErrorOf,
 } from "../network.ts";
 import { pinErrorOf, tolerateMalformedChains } from "./server_certificates.ts";
-import { clearTimeout, setTimeout } from "./timers.ts";
+import { clearTimeout, setImmediate, setTimeout } from "./timers.ts";
 
 /**
  * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop
@@ -79,7 +79,7 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
   return new Promise((resolve, reject) => {
     const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
     const tcp = connect({
-      host: address.ip ?? address.host,
+      ...targetOf(address),
       port: address.port,
       noDelay: true,
       ...keepAlive,
@@ -103,6 +103,17 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
       resolve(new SocketConnection(socket, { remote, unreadBytesMax, tcp }));
     });
   });
+}
+
+/** With two addresses, the runtime's Happy Eyeballs chooses between them. */
+function targetOf({ fallbackIp, host, ip }: DialAddress): Omit<TcpNetConnectOpts, "port"> {
+  if (ip === undefined || fallbackIp === undefined) return { host: ip ?? host };
+  const addresses = [ip, fallbackIp].map((address) => ({ address, family: isIP(address) }));
+  return {
+    host,
+    autoSelectFamily: true,
+    lookup: (_host, _options, done) => setImmediate(done, null, addresses),
+  };
 }
 
 function securedSocket(tcp: Socket, host: string, tls: TlsOptions): Socket {
