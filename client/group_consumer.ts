@@ -194,19 +194,20 @@ export class GroupConsumer {
    * earlier messages continue, and the wait doesn't count toward `maxProcessingMs`.
    *
    * @param signal Aborts when the assignment changes, or the loop ends.
-   * @returns Whether to call the handler again. If not, the loop goes on. It then yields the
-   * messages again if it keeps their partitions, unless the handler has committed them.
+   * @returns The messages for the handler's next call, without those that it has committed. If
+   * there are none, the loop goes on. It then yields the uncommitted ones again if it keeps their
+   * partitions.
    */
-  async awaitRetry(
-    messages: readonly Message[],
+  async awaitRetry<M extends Message>(
+    messages: readonly M[],
     { pauseMs, signal }: { pauseMs: number; signal: AbortSignal },
-  ): Promise<boolean> {
+  ): Promise<M[]> {
     const { clock, positionOf } = this.#options;
-    if (this.#state.name !== "processing") return false;
-    const isProcessed = ({ offset, partition }: Message) =>
-      offset < positionOf(partition).processedOffset;
-    // A second call would repeat the output of the transaction that has committed them.
-    if (messages.every(isProcessed)) return false;
+    if (this.#state.name !== "processing") return [];
+    // A second call would repeat the work, or the output of a transaction, for a committed message.
+    const isPending = ({ offset, partition }: Message) =>
+      offset >= positionOf(partition).processedOffset;
+    if (!messages.some(isPending)) return [];
     this.#state = { name: "processing", messages, sinceMs: Infinity };
     try {
       await sleep(clock, pauseMs, signal);
@@ -216,10 +217,11 @@ export class GroupConsumer {
       if (!signal.aborted) throw error;
       // ⛔ Once the loop goes on, it commits everything before these positions.
       for (const message of messages) this.#rewindTo(message);
-      return false;
+      return [];
     }
-    this.becomeProcessing(messages, clock.nowMs());
-    return true;
+    const pending = messages.filter(isPending);
+    if (pending.length > 0) this.becomeProcessing(pending, clock.nowMs());
+    return pending;
   }
 
   /** Lets heartbeats and commits run. */

@@ -134,8 +134,11 @@ export function handlerError(
   { cause, messages }: { cause: unknown; messages: readonly MessagePosition[] },
 ): Error {
   const { offset, partition } = messages[0]!;
-  const batch = messages.length === 1 ? "" : `${messages.length} messages, first `;
-  const text = `The handler of ${batch}${topic}/${partition}@${offset} failed: ${reasonOf(cause)}`;
+  const position = `${topic}/${partition}@${offset}`;
+  const text = messages.length === 1
+    ? `The handler of ${position} failed: ${reasonOf(cause)}`
+    : `The handler of ${messages.length} messages, first ${position} failed: ${reasonOf(cause)}. ` +
+      "Any of them may be the cause. To find it, set maxMessages: 1";
   return Object.assign(new ClientError(text, { cause }), { topic, partition, offset });
 }
 

@@ -21,12 +21,12 @@ export interface MessageJson {
 
 /** A {@link Message} with methods that decode it. */
 export class ReceivedMessage implements Message {
-  declare partition: number;
-  declare offset: number;
-  declare timestampMs: number | null;
-  declare key: Uint8Array | null;
-  declare headers: readonly MessageHeader[];
-  declare value: Uint8Array | null;
+  declare readonly partition: number;
+  declare readonly offset: number;
+  declare readonly timestampMs: number | null;
+  declare readonly key: Uint8Array | null;
+  declare readonly headers: readonly MessageHeader[];
+  declare readonly value: Uint8Array | null;
 
   constructor(message: Message) {
     this.partition = message.partition;

@@ -80,8 +80,16 @@ export interface TailOptions {
    * Receives the errors after which the loop continues: an outage, a lost partition, deleted
    * messages (`OffsetOutOfRangeError`), and a failed handler of {@link ConsumerLoop.each}. If it
    * throws, the loop ends with that error. Default: logs a warning.
+   *
+   * Only the error of a failed handler has a position, which is that of its first message.
    */
-  onError?: (error: Error) => void;
+  onError?: (
+    error: Error & {
+      readonly topic?: string;
+      readonly partition?: number;
+      readonly offset?: number;
+    },
+  ) => void;
   /**
    * If `false`, the loop stops at the current end of the topic. During an outage, it then fails
    * after the request timeout instead of retrying forever. Default: `true`.
@@ -131,16 +139,20 @@ export interface ConsumerLoop<T> extends AsyncGenerator<T, void, undefined> {
    * If `handle` throws, **the message is never skipped**. `onError` gets a `ClientError` with the
    * `cause`, and the `topic`, `partition` and `offset` of the first message. `handle` is called
    * again after a pause, which doubles from 100 ms to 30 s. The member's other partitions wait too.
-   * To give up on a message, catch the error in `handle`.
+   * To give up on a message, catch the error in `handle`. A retry leaves out the messages that
+   * `handle` has committed, directly or in a transaction.
    *
-   * If the topic doesn't exist, it tells `onError` once, waits, and reads the topic from its start.
+   * If the topic doesn't exist, it tells `onError` once, and waits. Pass `from: "earliest"` for
+   * such a topic. Otherwise a member that starts just after the topic's creation skips its first
+   * messages.
    *
    * @returns Resolves after `client.close()` or `signal`, when the running call has ended.
    * @throws {InvalidRequestError} if the loop has no group, or has started.
    * @throws {ServerError} if no retry can succeed, for example because the topic was deleted.
    * @example
    * ```ts ignore
-   * await client.tail("orders", { group: "billing" }).each((message) => bill(message.json()));
+   * await client.tail("orders", { group: "billing", from: "earliest" })
+   *   .each((message) => bill(message.json()));
    * ```
    */
   each(handle: (value: T) => unknown): Promise<void>;
@@ -258,21 +270,23 @@ class Tail implements Loop {
     if (this.#deps.consumer.closed.aborted) return;
     // A rebalance can interrupt the attempts, so only a success resets this count.
     let failures = 0;
-    const attempt = async ({ messages, signal }: Yielded): Promise<"done" | "again"> => {
+    /** Returns the messages that need another attempt. */
+    const attempt = async ({ messages, signal }: Yielded): Promise<ReceivedMessage[]> => {
       try {
         await handle(messages);
         failures = 0;
-        return "done";
+        return [];
       } catch (cause) {
         this.#errors.report(handlerError(this.#topic, { cause, messages }));
         failures++;
         const pauseMs = HANDLER_BACKOFF.ceilingMs(failures);
-        return await this.#group!.awaitRetry(messages, { pauseMs, signal }) ? "again" : "done";
+        return await this.#group!.awaitRetry(messages, { pauseMs, signal });
       }
     };
     try {
       for await (const _ of values) {
-        while (await attempt(this.#yielded!) === "again");
+        let { messages } = this.#yielded!;
+        while (messages.length > 0) messages = await attempt({ ...this.#yielded!, messages });
       }
     } catch (error) {
       const wasStopped = this.#isClosed || this.#options.signal?.aborted;

@@ -113,7 +113,9 @@ function stallText({ group, members, positions }: InspectedGroup, row: Inspected
     : " (for another message, pass its partition, and its offset plus one)";
   return `${who} is stuck ${where}: ` +
     `it ${symptom} committed nothing for ${time}. ${step}. ` +
-    `Only if the log blames ${message}, stop the consumers and skip it${other}: ` +
+    "If a whole batch fails, a later message may be the cause: batches of one message find it " +
+    "(maxMessages: 1, or max.poll.records=1). " +
+    `Only if the log blames ${message} alone, stop the consumers and skip it${other}: ` +
     suggestCommand("walrus cli groups reset", [group, nameOf(row), {
       "--to": row.nextOffset! + 1,
     }]);

@@ -231,3 +231,29 @@ Deno.test("Each loop warns once of overlapping calls of next(), unless the progr
     assert.equal(await warningsOf(loops("sequence"), 1), 0);
     assert.equal(await warningsOf(loops("manual", true), 3), 0);
   }));
+
+Deno.test("each() retries only the messages of a batch that its handler has not committed", () =>
+  clientCluster({ nodes: 1, settings: "partitions=1" }, async ({ client }) => {
+    await client.produceMany("t", Array(8).fill("x"));
+    const handled: number[] = [];
+    const failedAt: unknown[] = [];
+    const loop = client.batches("t", {
+      group: "g",
+      from: "earliest",
+      autoCommit: false,
+      follow: false,
+      onError(error) {
+        assert.match(error.message, /Any of them may be the cause.*maxMessages: 1/);
+        failedAt.push(error.offset);
+      },
+    });
+    await loop.each(async (messages) => {
+      for (const message of messages) {
+        if (message.offset === 4 && failedAt.length < 3) throw new Error("the database is away");
+        handled.push(message.offset);
+        await loop.commit(message);
+      }
+    });
+    assert.deepEqual(handled, [0, 1, 2, 3, 4, 5, 6, 7]);
+    assert.deepEqual(failedAt, [0, 4, 4]);
+  }));
