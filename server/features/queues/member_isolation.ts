@@ -11,8 +11,9 @@
  *
  * Each node tracks the leases that it has delivered to a member, because the partitions' leaders
  * may be other nodes. A message counts as held until it is acknowledged, its own lease expires, or
- * the session that acquired it ends. So a message that the member never acknowledges delays a last
- * attempt by at most one lease duration. Nodes coordinate only for last attempts:
+ * the session that acquired it ends or is opened again. So a message that the member never
+ * acknowledges delays a last attempt by at most one lease duration. Nodes coordinate only for last
+ * attempts:
  *
  * 1. Node A acquires a last attempt, and sends a claim on the member to all other nodes.
  * 2. Each node pauses its deliveries to the member, and responds whether the member holds messages

@@ -126,7 +126,7 @@ export interface TakeRequest
    * Any of these signals cancels the request. Messages that it has already acquired are released.
    */
   readonly signals: readonly AbortSignal[];
-  /** Aborts when the share session ends, and with it the leases that it has acquired. */
+  /** Aborts when the share session ends or is opened again. */
   readonly sessionEnded?: AbortSignal;
 }
 

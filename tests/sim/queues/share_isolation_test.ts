@@ -145,18 +145,14 @@ async function withLastAttempt(seed: string, nodes: number) {
 }
 
 for (const nodes of [1, 3]) {
-  Deno.test(`A share consumer that opens a new session holds nothing of the old one (${nodes} nodes)`, async () => {
-    const { cluster, failed } = await withLastAttempt("new session", nodes);
+  Deno.test(`A share consumer that opens its session again keeps its leases, and gets a last attempt at once (${nodes} nodes)`, async () => {
+    const { cluster, failed, held } = await withLastAttempt("new session", nodes);
     // The old connections stay open, as behind a proxy that has reset only the client's side.
     const reconnected = await ShareConsumer.connect(cluster, "member");
-    const attempts: ShareJob[] = [];
-    while (attempts.length < JOBS) {
-      const jobs = await reconnected.poll(IDLE_MS);
-      assert.equal(jobs.length, 1);
-      assert.ok(await reconnected.accept(jobs[0]!));
-      attempts.push(jobs[0]!);
-    }
-    assert.ok(attempts.some((job) => isSameJob(job, failed)));
+    assert.deepEqual(await reconnected.poll(IDLE_MS), [{ ...failed, attempt: 2 }]);
+    assert.ok(await reconnected.accept(failed));
+    assert.deepEqual(await reconnected.poll(IDLE_MS), []);
+    assert.ok(await reconnected.renew(held[0]!));
     cluster.finish();
   });
 
@@ -173,8 +169,4 @@ for (const nodes of [1, 3]) {
     assert.deepEqual(await consumer.poll(IDLE_MS), [{ ...failed, attempt: 2 }]);
     cluster.finish();
   });
-}
-
-function isSameJob(a: ShareJob, b: ShareJob): boolean {
-  return a.partition === b.partition && a.offset === b.offset;
 }

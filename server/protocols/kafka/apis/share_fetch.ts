@@ -294,6 +294,7 @@ async function take(
   context: Context & { readonly acknowledged: Promise<void> },
 ): Promise<void> {
   const { acknowledged, results, call, session } = context;
+  const sessionEnded = session.ended.signal;
   const existing = await topicsOf(context);
   if (maxRecords <= 0 || maxBytes <= 0 || existing.length === 0) return;
   const delayMs = call.delayMs(0);
@@ -308,20 +309,20 @@ async function take(
     holder: session.memberId,
     isPortable: false,
     session: session.id,
-    sessionEnded: session.ended.signal,
+    sessionEnded,
     count: maxRecords,
     leaseMs: null,
     waitMs: Math.min(maxWaitMs, WAIT_MS_MAX),
     worker: `${call.client.id} at ${call.client.host}`.slice(-100),
     bytesMax: () => call.memory.responses.limitOf(Math.min(maxBytes, READ_BYTES_MAX)),
-    signals: [disconnected.signal, session.ended.signal],
+    signals: [disconnected.signal, sessionEnded],
     onBorrowed: call.onSent,
   });
   // The response waits for both operations, and the member may disconnect in the meantime.
   const done = Promise.allSettled([taking, acknowledged]).then(() => {});
   await call.wait({ done, cancel: () => disconnected.abort() });
   try {
-    if (disconnected.signal.aborted || session.ended.signal.aborted) {
+    if (disconnected.signal.aborted || sessionEnded.aborted) {
       const taker = { queue: session.groupId, holder: session.memberId };
       return await call.broker.queues.giveBack(taker, await taking);
     }

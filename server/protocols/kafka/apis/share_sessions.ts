@@ -1,8 +1,11 @@
 /**
  * Share sessions (KIP-932): the partitions that a member fetches through this node. A session is
  * closed with the connection that opened it, and its acquired records are released, because the
- * member may have crashed. The same happens when the member opens a new session, because it may
- * have missed a response with records.
+ * member may have crashed.
+ *
+ * If a member opens its session again first, its records keep their acquisition locks, as in Kafka.
+ * It may still be processing them. But it may also have missed the response that had them, so they
+ * no longer delay its last attempts (`features/queues/member_isolation.ts`).
  *
  * @module
  */
@@ -55,8 +58,10 @@ export class ShareSession {
   /** The partitions in which the session may hold acquired records, by topic name. */
   readonly #held: Map<string, Set<number>> = new Map();
 
-  /** Aborts when the session ends, so that a fetch that still waits acquires nothing more. */
-  readonly ended: AbortController = new AbortController();
+  /**
+   * Aborts when the session ends or is opened again. A waiting fetch then acquires nothing more.
+   */
+  ended: AbortController = new AbortController();
   #id: string | null = null;
 
   /** @param broker The broker that served the session's last request. */
@@ -152,8 +157,8 @@ export class ShareSessions {
     const key = JSON.stringify([user, groupId, memberId]);
     const entry = this.#all.get(key);
     if (epoch === INITIAL_EPOCH) {
-      entry?.session.releaseAll({ isGraceful: false });
-      return this.#open({ key, user }, new ShareSession(groupId, memberId, broker));
+      const session = entry?.session ?? new ShareSession(groupId, memberId, broker);
+      return this.#open({ key, user }, session);
     }
     if (entry === undefined) {
       throw new KafkaError(
@@ -203,6 +208,10 @@ export class ShareSessions {
         `user ${user} has reached its limit of ${sessionCount} share sessions on this node`;
       throw new KafkaError("SHARE_SESSION_LIMIT_REACHED", text);
     }
+    session.ended.abort();
+    session.ended = new AbortController();
+    session.epoch = 1;
+    session.partitions.clear();
     this.#all.set(key, { session, owner: this, user });
     this.#own.add(key);
     return session;
