@@ -98,6 +98,11 @@ for (const [name, { command, file, install, restore, setUp }] of Object.entries(
     }${name === "Jest" ? ", 120000" : ""})`;
     project.write(file, `${setUp}; ${imports}; ${USE}; ${test}`);
     await project.run(command);
+    if (!file.endsWith(".cjs")) return;
+    // These two also replace `node:timers`, so the package can't get at the real timers.
+    const late = `test("runs", { timeout: 120000 }, use)`;
+    project.write(file, `${setUp}; ${install}; ${imports}; ${restore}; ${USE}; ${late}`);
+    await project.run(command);
   });
 }
 

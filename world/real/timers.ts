@@ -12,10 +12,33 @@
  */
 
 import { performance } from "node:perf_hooks";
-import * as timers from "node:timers";
+import timers from "node:timers";
 
-/** The real functions of `node:timers`. */
-export const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = timers;
+/** The real `clearInterval()`. */
+export const clearInterval: typeof timers.clearInterval = realOf("clearInterval");
+/** The real `clearTimeout()`. */
+export const clearTimeout: typeof timers.clearTimeout = realOf("clearTimeout");
+/** The real `setImmediate()`. */
+export const setImmediate: typeof timers.setImmediate = realOf("setImmediate");
+/** The real `setInterval()`. */
+export const setInterval: typeof timers.setInterval = realOf("setInterval");
+/** The real `setTimeout()`. */
+export const setTimeout: typeof timers.setTimeout = realOf("setTimeout");
 
 /** The real `performance.now()`, in milliseconds. */
 export const monotonicMs: () => number = performance.now.bind(performance);
+
+/**
+ * If the function is fake already, the real one is out of reach. The result then looks it up at
+ * each call, so that it works once the test has restored it. Sinon's fakes have a `clock`, and
+ * those of `node:test` have another name.
+ */
+function realOf<Name extends Exclude<keyof typeof timers, "promises">>(
+  name: Name,
+): typeof timers[Name] {
+  const current = timers[name];
+  if (current.name === name && !("clock" in current)) return current;
+  return new Proxy(current, {
+    apply: (_fake, _this, args) => Reflect.apply(timers[name], null, args),
+  });
+}
