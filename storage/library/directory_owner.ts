@@ -10,28 +10,21 @@
  * | a log that is not a topic of the library                | node    |
  * | a topic of the library                                  | library |
  * | the identity of a node that has not joined yet          | node    |
- * | an intact store without logs, and no identity file      | library |
+ * | an intact store without logs, and no file of a node     | library |
  *
  * @module
  */
 
 import * as fs from "node:fs";
-import { DiskError, silentLogger } from "../../world/mod.ts";
+import { DiskError } from "../../world/mod.ts";
 import { RealClock } from "../../world/real/mod.ts";
 import { ForeignDirectoryError } from "../common/mod.ts";
 import { hasIndex, openDisk, type RealDisk } from "../disk/mod.ts";
 import { TEMPORARY_SUFFIX } from "../disk/small_files.ts";
-import {
-  CATALOG_LOG_ID,
-  CHECKPOINT_NAMES,
-  dataFileNumber,
-  DataFiles,
-  isCheckpoint,
-  resolveLimits,
-  type StoreImage,
-} from "../layout/mod.ts";
+import { CATALOG_LOG_ID, CHECKPOINT_NAMES, dataFileNumber, isCheckpoint } from "../layout/mod.ts";
 import { IDENTITY_FILES, isStoreFile } from "../layout/store_files.ts";
-import { readCheckpoint, recover } from "../recovery/mod.ts";
+import { readCheckpoint } from "../recovery/mod.ts";
+import { StoreRemains, UNNAMED_LOG_PREFIX } from "../recovery/store_remains.ts";
 import { isTopicLog } from "./topic.ts";
 
 /**
@@ -46,7 +39,10 @@ export async function ownerOf(directory: string): Promise<"node" | "library" | n
   const names = await hasIndex(directory) ? await readLogNames(directory) : null;
   if (names !== null && names.length > 0) return names.every(isTopicLog) ? "library" : "node";
   if (identities.some((text) => text.includes('"incarnation":'))) return "node";
-  return names !== null && identities.every((text) => text === "") ? "library" : null;
+  const hasNodeFile = [...IDENTITY_FILES, "owner.token"].some((name) =>
+    fs.existsSync(`${directory}/${name}`)
+  );
+  return names === null || hasNodeFile ? null : "library";
 }
 
 /**
@@ -101,22 +97,14 @@ async function readLogNames(directory: string): Promise<string[] | null> {
 }
 
 async function logNamesOn(disk: RealDisk): Promise<string[] | null> {
-  const namesIn = ({ logs }: StoreImage) =>
-    logs.filter(({ id }) => id !== CATALOG_LOG_ID).map(({ name }) => name);
-  const checkpoint = await readCheckpoint(disk, disk.crc32c);
-  if (checkpoint === null) return null;
-  if (namesIn(checkpoint.image).length > 0) return namesIn(checkpoint.image);
+  const { logs } = (await readCheckpoint(disk, disk.crc32c))!.image;
+  const names = logs.filter(({ id }) => id !== CATALOG_LOG_ID).map(({ name }) => name);
+  if (names.length > 0) return names;
   // After a crash, the first logs may be only in the journal.
-  const limits = resolveLimits();
-  const files = await DataFiles.open(disk, limits);
-  const world = { disk, limits, clock: new RealClock(), logger: silentLogger, crc: disk.crc32c };
-  const { catalogCorruption, image, missing } = await recover(checkpoint, files, {
-    ...world,
-    bootId: "",
-    isReadOnly: true,
-  }).finally(() => files.close());
-  const isIntact = catalogCorruption === null && missing.length === 0;
-  return isIntact || namesIn(image).length > 0 ? namesIn(image) : null;
+  const store = (await StoreRemains.open({ disk, clock: new RealClock(), crc: disk.crc32c }))!;
+  await store.close();
+  const named = [...store.logs.keys()].filter((name) => !name.startsWith(UNNAMED_LOG_PREFIX));
+  return named.length > 0 || !store.isJournalDamaged ? named : null;
 }
 
 function readText(directory: string, name: string): Promise<string> {

@@ -186,3 +186,13 @@ Deno.test("The library's advice for a missing file names no step for nodes", () 
     assert.match(error.message, /data-00000001 is missing.*walrus dump/);
     assert.doesNotMatch(Deno.inspect(error), /--from-dir|--join|quorum/);
   }));
+
+Deno.test("A restore refuses the library's directory if its topics are lost", () =>
+  inFolder(async (folder) => {
+    await makeLibrary(folder, "SIGKILL");
+    rmSync(`${folder}/data-00000001`);
+    await assertRefused(folder, {
+      refusedBy: ["restore --from-dir"],
+      error: /Nothing was changed/,
+    });
+  }));

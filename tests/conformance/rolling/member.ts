@@ -15,8 +15,8 @@
  *
  * Java and librdkafka can be share consumers. These also consume the topic `other`, whose positions
  * are `other/PARTITION/OFFSET`. They report each delivery as processed, and release a record whose
- * value is `poison`. They commit after every second batch, so that acknowledgements are sent in both
- * ShareFetch and ShareAcknowledge requests. They ignore failed acknowledgements.
+ * value is `poison`. They commit after every second batch, so that acknowledgements are sent in
+ * both ShareFetch and ShareAcknowledge requests. They ignore failed acknowledgements.
  *
  * @module
  */
