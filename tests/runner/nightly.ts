@@ -145,7 +145,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
   },
   upgrades: {
     summary: "upgrades to a newer format, on real nodes and in the simulation",
-    phases: files(...clusterFiles("format_upgrade", "expired_version"), MIXED_BUILDS),
+    phases: files(
+      ...clusterFiles("format_upgrade", "expired_version", "group_upgrade"),
+      MIXED_BUILDS,
+    ),
     effort: 20,
   },
   protocols: {
