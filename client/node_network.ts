@@ -5,7 +5,7 @@
  */
 
 import { isIP } from "node:net";
-import { type Address, type Connection, type Network, NetworkError } from "../world/network.ts";
+import { type Connection, type DialAddress, type Network, NetworkError } from "../world/network.ts";
 import { canDialIp, decryptIdentity, TlsDialer } from "../world/real/outbound_tls.ts";
 import { resolveHost } from "../world/real/resolve_host.ts";
 import { connectSocket } from "../world/real/socket_connection.ts";
@@ -13,6 +13,8 @@ import { clearTimeout, setTimeout } from "../world/real/timers.ts";
 
 /** Maximum number of received bytes to buffer before applying backpressure. */
 const UNREAD_BYTES_MAX = 256 * 1024;
+/** Matches how Node.js and Deno report an address to which this host has no route. */
+const NO_ROUTE = /unreach|EADDRNOTAVAIL|assign requested address/i;
 
 /** A client certificate and its key, in PEM format. */
 export interface ClientIdentity {
@@ -54,7 +56,17 @@ export class NodeNetwork implements Pick<Network, "connect"> {
     this.#identity = tls?.identity;
   }
 
-  async connect(address: Address, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
+  async connect(address: DialAddress, options: { timeoutMs: number }): Promise<Connection> {
+    return await this.#dial(address, options).catch((error) => {
+      // The runtime abandons the first address when it tries the fallback. If this host lacks the
+      // fallback's IP version, a slow link would never connect.
+      const lastError = error.cause?.errors?.at(-1) ?? error;
+      if (address.fallbackIp === undefined || !NO_ROUTE.test(lastError.message)) throw error;
+      return this.#dial({ ...address, fallbackIp: undefined }, options);
+    });
+  }
+
+  async #dial(address: DialAddress, { timeoutMs }: { timeoutMs: number }): Promise<Connection> {
     const authorities = this.#authorities;
     const options = { timeoutMs, unreadBytesMax: UNREAD_BYTES_MAX };
     if (authorities === null) return await connectSocket(address, { ...options, tls: null });
