@@ -85,13 +85,11 @@ function blocksOf(
 }
 
 /**
- * Breaks text at spaces, or inside a word that is longer than `width`. ⛔ A suggested command stays
- * on one line. A shell would take each part for a command of its own.
+ * Breaks text at spaces, or inside a word that is longer than `width`. ⛔ Text with a suggested
+ * command stays on one line. A shell would take each part for a command of its own.
  */
 function wrap(text: string, width: number): string[] {
-  if (text.length <= width) return [text];
-  const commandAt = text.indexOf("walrus cli ");
-  if (commandAt >= 0) return [...wrap(text.slice(0, commandAt), width), text.slice(commandAt)];
+  if (text.length <= width || text.includes("walrus cli ")) return [text];
   return text.match(new RegExp(`[^ ].{0,${width - 1}}(?= |$)|[^ ]{${width}}`, "gsu")) ?? [""];
 }
 

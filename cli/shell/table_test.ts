@@ -32,5 +32,5 @@ Deno.test("alignedTable() keeps a suggested command on one line", () => {
   const lines = alignedTable(["client", "error"], [["a", `no access: run ${command}`]], {
     columns: 40,
   });
-  deepStrictEqual(lines.at(-1)!.trim(), command);
+  ok(lines.at(-1)!.endsWith(`no access: run ${command}`), lines.join("\n"));
 });
