@@ -79,7 +79,10 @@ export class NodeSelector {
     for (const each of known) if (!ips.includes(each.ip!)) each.ip = added.shift();
     for (const ip of added) this.#nodes.push({ address, url, ip, failedMs: -Infinity });
     if (node.ip === undefined) return address;
-    return { ...address, ip: node.ip, fallbackIp: others[known.indexOf(node) % others.length] };
+    const pair = [node.ip, others[known.indexOf(node) % others.length]];
+    // Keep the resolver's preference, unless all nodes would then try the same address first.
+    const [ip, fallbackIp] = others.length > 1 && others[0] === found[0] ? pair.reverse() : pair;
+    return { ...address, ip, fallbackIp };
   }
 
   #sharedLookUp(host: string, lookUp: LookUp): Promise<readonly string[]> {

@@ -29,6 +29,7 @@ Deno.test("NodeSelector gives each node an address of both IP versions, with one
   const cases = {
     "::1 1": ["::1 1"],
     "::1 ::2 ::3 1 2": ["::1 1", "::2 2", "::3 1"],
+    "1 2 ::1 ::2 ::3": ["1 ::1", "2 ::2", "1 ::3"],
     "::1 1 2": ["1 ::1", "2 ::1"],
     "1": ["1 undefined"],
   };

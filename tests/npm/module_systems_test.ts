@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { buildNpmPackages, LIBRARY_PACKAGE } from "../../packaging/npm/mod.ts";
+import { makeCertificates } from "../cluster/certificates.ts";
 import { Project } from "./project.ts";
 
 const TOOLS =
@@ -114,6 +115,24 @@ for (const [flags, file] of [["", "bundle.js"], ["--format=esm", "bundle.mjs"]])
     assert.equal(await project.run(`node ${file}`), '{"n":1}');
   });
 }
+
+Deno.test("TLS on Node.js survives the fallback to the other IP version", async () => {
+  const { authority, certificate, key } = await makeCertificates(project.folder);
+  project.write(
+    "fallback.cjs",
+    `const { NodeNetwork } = require("${LIBRARY_PACKAGE}/client");
+    const read = (path) => require("node:fs").readFileSync(path, "utf8");
+    const server = require("node:tls").createServer({ cert: read("${certificate}"), key: read("${key}") });
+    server.listen(0, "127.0.0.1", async () => {
+      const address = { host: "db.invalid", ip: "::1", fallbackIp: "127.0.0.1", port: server.address().port };
+      const network = new NodeNetwork({ authority: read("${authority}") });
+      await network.connect(address, { timeoutMs: 60000 }).catch((error) => console.log(error.message));
+      process.exit();
+    });`,
+  );
+  // The handshake gets as far as the check of the name.
+  assert.match(await project.run("node fallback.cjs"), /does not match certificate/);
+});
 
 Deno.test("import and require return the same classes on Node.js", async () => {
   const compare = (_: string, from: string) =>

@@ -84,7 +84,7 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
       noDelay: true,
       ...keepAlive,
     });
-    const socket = tls === null ? tcp : securedSocket(tcp, address.host, tls);
+    let socket = tcp;
     const timer = setTimeout(() => {
       tcp.destroy();
       socket.destroy();
@@ -95,12 +95,21 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
       tcp.destroy();
       reject(socketErrorOf(error, action));
     };
-    for (const layer of new Set([tcp, socket])) layer.on("error", fail);
-    socket.once("close", () => fail(new Error(CLOSED_EARLY)));
-    socket.once(socket === tcp ? "connect" : "secureConnect", () => {
+    const succeed = () => {
       clearTimeout(timer);
       const remote = formatAddress(address);
       resolve(new SocketConnection(socket, { remote, unreadBytesMax, tcp }));
+    };
+    tcp.on("error", fail).once("connect", () => {
+      if (tls === null) return succeed();
+      // TLS starts only now. Node.js 20 crashes if it tries a second address below a TLS socket.
+      try {
+        socket = securedSocket(tcp, address.host, tls);
+      } catch (error) {
+        return fail(error as Error);
+      }
+      socket.on("error", fail).once("secureConnect", succeed);
+      socket.once("close", () => fail(new Error(CLOSED_EARLY)));
     });
   });
 }
