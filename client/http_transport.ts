@@ -333,7 +333,11 @@ export class HttpTransport {
       new HttpConnection(await network.connect(address, { timeoutMs }), clock);
     const connection = await open();
     if (!shouldProbe) return connection;
-    if (await connection.exchange(encodeRequest("GET /live", node, {}), { timeoutMs }) === null) {
+    const live = await connection.exchange(encodeRequest("GET /live", node, {}), { timeoutMs });
+    if (live?.status === 200 && /^retry-after:/im.test(live.head)) {
+      throw new Error(`${formatAddress(node.address)} has reached its limit on connections.`);
+    }
+    if (live === null) {
       throw new Error(`${formatAddress(node.address)} did not respond within ${timeoutMs} ms.`);
     }
     return connection.isOpen ? connection : await open();

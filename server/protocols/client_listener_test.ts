@@ -174,7 +174,7 @@ Deno.test("ClientListener gives unauthenticated connections at most half of a lo
 Deno.test("ClientListener responds in HTTP at its limit, and /live succeeds", async () => {
   const clock = new SimClock();
   const requests = {
-    "GET /live HTTP/1.1\r\n\r\n": /^HTTP\/1.1 200 .*\r\n\r\nlive\n$/s,
+    "GET /live HTTP/1.1\r\n\r\n": /^HTTP\/1.1 200 .*retry-after.*\r\n\r\nlive\n$/s,
     "HEAD /live?a HTTP/1.1\r\n\r\n": /^HTTP\/1.1 200 .*\r\n\r\n$/s,
     "GET /lively HTTP/1.1\r\n\r\n": /^HTTP\/1.1 503 /,
     "POST /v1/topics HTTP/1.1\r\n\r\n": /^HTTP\/1.1 503 .*limit of 2 conn.*"code":"unavailable"/s,

@@ -36,7 +36,10 @@ const NOT_SERVING_READ_BYTES = 6;
  * a text client may send only the length and then wait for the error.
  */
 export const DETECTION_TIMEOUT_MS = 2000;
-/** Maximum time for which a rejected connection stays open, in milliseconds. */
+/**
+ * Maximum time for which a rejected connection stays open, in milliseconds. A TLS handshake has its
+ * own timeout.
+ */
 export const REJECTION_MS_MAX = 2000;
 /** Number of bytes of an HTTP request that tell whether it asks for `/live`. */
 const REQUEST_START_BYTES = "HEAD /live ".length;

@@ -7,7 +7,8 @@
 
 /**
  * Returns the response to the only request of a rejected connection. `/live` succeeds as usual, or
- * Kubernetes would restart a healthy node that is merely full.
+ * Kubernetes would restart a healthy node that is merely full. Our client probes a node with
+ * `/live`, and recognizes a full one by `Retry-After`.
  *
  * @param request The start of the request, with its method and path.
  * @param detail The reason for the rejection, for all other paths.
@@ -19,6 +20,6 @@ export function limitResponse(request: Uint8Array, detail: string): Uint8Array {
     ? ["200 OK", "text/plain; charset=UTF-8", "live\n"]
     : ["503 Service Unavailable", "application/problem+json", `${JSON.stringify(problem)}\n`];
   const head = `HTTP/1.1 ${status}\r\ncontent-type: ${type}\r\ncontent-length: ${body.length}\r\n` +
-    "connection: close\r\n\r\n";
+    "retry-after: 1\r\nconnection: close\r\n\r\n";
   return new TextEncoder().encode(line.startsWith("HEAD ") ? head : head + body);
 }
