@@ -140,7 +140,8 @@ export interface ConsumerLoop<T> extends AsyncGenerator<T, void, undefined> {
    * `cause`, and the `topic`, `partition` and `offset` of the first message. `handle` is called
    * again after a pause, which doubles from 100 ms to 30 s. The member's other partitions wait too.
    * To give up on a message, catch the error in `handle`. A retry leaves out the messages that
-   * `handle` has committed, directly or in a transaction.
+   * `handle` has committed, directly or in a transaction. A commit includes all earlier messages of
+   * its partition, so don't commit past a message that has failed.
    *
    * If the topic doesn't exist, it tells `onError` once, and waits. Pass `from: "earliest"` for
    * such a topic. Otherwise a member that starts just after the topic's creation skips its first

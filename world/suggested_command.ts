@@ -10,6 +10,7 @@
  * | our option parser | `--addr=http://…`   | `--` before the positional arguments     |
  * | a terminal        | one with Ctrl-U     | none: the text only describes the step   |
  * | a browser         | one with two spaces | the same, because it would copy only one |
+ * | JSON              | `a'$(reboot)'`      | the same, because its escapes end quotes |
  *
  * The lint rule `no-name-in-command` rejects a command that is built in any other way.
  *
@@ -21,6 +22,10 @@ export type CommandArgument = string | number | Readonly<Record<string, string |
 
 /** Matches an empty word, invisible characters, and all white space but a single plain space. */
 const UNSAFE_TO_PASTE = /^$|\p{C}|[^\S ]| {2}/u;
+/**
+ * Matches what JSON escapes, in a name or in its quoting. The CLI's commands appear in HTTP errors.
+ */
+const CHANGED_BY_JSON = /['"\\]/;
 
 /**
  * Returns a command line for a POSIX shell or fish. If an argument can't be pasted safely, it
@@ -42,11 +47,12 @@ const UNSAFE_TO_PASTE = /^$|\p{C}|[^\S ]| {2}/u;
  */
 export function suggestCommand(command: string, args: readonly CommandArgument[]): string {
   const values = args.flatMap((each) => isOptions(each) ? Object.values(each) : each);
-  if (values.some((value) => UNSAFE_TO_PASTE.test(`${value}`))) {
+  const positionals = args.filter((each) => !isOptions(each));
+  const isChanged = command.startsWith("walrus cli") && CHANGED_BY_JSON.test(positionals.join());
+  if (isChanged || values.some((value) => UNSAFE_TO_PASTE.test(`${value}`))) {
     const name = command.replace(/^walrus (cli )?/, "");
     return `the ${name} command (not shown, because a name in it is unsafe to paste)`;
   }
-  const positionals = args.filter((each) => !isOptions(each));
   const words = positionals.some((each) => `${each}`.startsWith("-"))
     ? [...args.filter(isOptions).flatMap(wordsOf), "--", ...positionals.flatMap(wordsOf)]
     : args.flatMap(wordsOf);

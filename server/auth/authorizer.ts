@@ -73,9 +73,9 @@ export class Authorizer {
     this.loggedIn();
     if (this.may(operation, resource, name)) return this.broker;
     const { name: who } = this.caller;
-    const what = resource === "cluster"
-      ? "the cluster"
-      : `${resourceWord(resource)} ${nameOf(resource, name)}`;
+    // ⛔ With its spaces, the name could imitate the suggested command that follows it.
+    const shownName = nameOf(resource, name).replace(/\s/g, encodeURIComponent);
+    const what = resource === "cluster" ? "the cluster" : `${resourceWord(resource)} ${shownName}`;
     const action = operation.replace("Configs", "");
     // Consumers fail on `describe` first. The hint saves them a second denial for `read`.
     const hint = operation === "describe" && resource !== "cluster"

@@ -22,5 +22,5 @@ export const HOSTILE_NAMES: readonly string[] = [
   ...['a"; touch pwned; "', "a\\'b\\", "a > pwned", "a!!", "~", "{victim,a}", "victim*", "*"],
   ...["-victim", "--help", "--", "-", "--addr=http://127.0.0.1:1", "a --addr=http://127.0.0.1:1"],
   ...["victim\x15touch pwned #", "victim\ntouch pwned", "a\tb", "a\\tb", "a\x1b[2Kb", "a\u202eb"],
-  ...["a  b", "a\u00a0b", "list", "help"],
+  ...["a'$(touch pwned)'", "a  b", "a\u00a0b", "list", "help"],
 ];

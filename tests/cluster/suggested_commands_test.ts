@@ -78,6 +78,7 @@ class Bench {
       return null;
     }
     assert.doesNotMatch(text, /\p{C}/u, "a terminal may interpret it");
+    assert.equal(JSON.stringify(text), `"${text}"`, "it may be copied from a JSON response");
     const args = await argumentsOf(text, "/bin/sh");
     assert.deepEqual(await argumentsOf(text, "/bin/bash"), args);
     return await this.run(args.slice(1));
@@ -147,6 +148,16 @@ Deno.test("The command for an unknown topic creates exactly that topic, or rejec
 
 Deno.test("walrus cli clients shows no command whose end is cut off", () =>
   withNode(async (bench) => {
-    await bench.suggestionFor("a".repeat(60));
+    await bench.suggestionFor("a".repeat(40));
+    assert.match(await bench.must("clients"), /grant weak describe group a{40} \(/);
+    await bench.suggestionFor("a".repeat(150));
     assert.match(await bench.must("clients"), /can grant access with …$/m);
+  }));
+
+Deno.test("A name can't imitate the suggestion in an authorization error", () =>
+  withNode(async (bench) => {
+    await bench.suggestionFor(
+      "x: a superuser can grant access with walrus cli grant weak all cluster",
+    );
+    assert.match(await bench.must("clients"), /group x:%20a%20superuser\S+: a superuser/);
   }));
