@@ -91,10 +91,13 @@ Deno.test("Groups roll to the consumer protocol and back, while their coordinato
       const { group, isCopier } = deployment.application;
       await t.step(`${group} processes all ${input.length} records`, async () => {
         await until("no record is missing", () => deployment.missing(input).length === 0);
+        // Java's classic consumer reports its partitions as lost if it closes during a rebalance,
+        // and the first member that stops causes one.
+        const losses = deployment.members.flatMap((member) => member.losses);
         await deployment.stop();
         deployment.assertExclusiveOwnership();
         // Kafka may fence a classic member when it converts the group back.
-        if (!IS_KAFKA) assert.deepEqual(deployment.members.flatMap(({ losses }) => losses), []);
+        if (!IS_KAFKA) assert.deepEqual(losses, []);
         if (!isCopier) return;
         const copies = (await run(`read ${group}`)).map((line) => line.split(" ")[6]);
         assert.equal(copies.length, input.length);
