@@ -90,7 +90,7 @@ for (const role of ["leader", "follower"] as const) {
     await cluster.restart();
     assert.match(
       await cluster.check(),
-      /acknowledged offsets 10 to 1[12].* dump 't\/0' --tails.* damage accept/,
+      /acknowledged offsets 10 to 1[12].* dump t\/0 --tails.* damage accept/,
     );
     assert.deepEqual(await cluster.dump(witness, { tails: true }), valuesOf(10, 13));
     assert.deepEqual(await consumed(cluster, witness.host), [...valuesOf(0, 10), valueOf(13)]);

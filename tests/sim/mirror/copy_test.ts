@@ -232,7 +232,7 @@ Deno.test("A mirror keeps its rate limit, and leaves an existing topic alone", a
   await pair.startMirror({ bytesPerSecond: 2000 });
   const { problems } = await pair.until(({ lagRecords }) => lagRecords === 0);
   assert.ok(Math.abs(clock.nowMs() - startMs - 10_500) < 2000, `${clock.nowMs() - startMs}`);
-  assert.match(problems[0]!.advice, /--exclude 'own'/);
+  assert.match(problems[0]!.advice, /--exclude own$/);
   await administer(({ mirrors }) => mirrors.remove(MIRROR, "delete"));
   assert.deepEqual([...pair.target.machines[0]!.node!.inspect().metadata.topics.keys()], ["own"]);
   pair.finish();

@@ -30,7 +30,7 @@ const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
   corruption: { flipBit: 2, damageFile: 2, restoreOldFile: 2 },
   deletedRecords: { trimmed: 1 },
   failingSyncs: { "fail sync": 1 },
-  forgottenFences: { "forget fence": 2 },
+  forgottenFences: { "forget fence": 3 },
   forgottenWrites: { forgetWrites: 1 },
   fullDisks: { fillDisk: 1 },
   isolatedWriter: { isolateWriter: 1 },
