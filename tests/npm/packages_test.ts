@@ -127,7 +127,7 @@ for (const [name, runtime] of Object.entries(RUNTIMES)) {
     await using writer = project.start(`${runtime} ${LOG} Infinity`);
     await writer.waitFor(/acked 500\n/);
     Deno.kill(writer.pid, "SIGSTOP");
-    for (const before of ["true", "rm log/LOCK"]) {
+    for (const before of ["true", "rm -f log/LOCK"]) {
       for (const other of Object.values(RUNTIMES)) {
         await assert.rejects(
           project.run(`${before}; ${other} ${LOG} 0`),
