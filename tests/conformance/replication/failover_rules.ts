@@ -58,7 +58,9 @@ export function handleFence(model: Model, event: EventOf<"handleFence">): void {
     "HandleFence",
     () => `the last cursor move is to ${lastMove(segment, length)}`,
   );
-  if (isCertain) {
+  // A node forgets that a replica was uncertain once it has stored the seal (`Fences.shrink`). Its
+  // response to a late request decides nothing, because metadata rejects a second seal.
+  if (isCertain && !segment.isSealedAt(node.applied)) {
     need(
       !replica.isUncertain && !node.hasUnclearedPowerLoss && !replica.mustBeUncertain,
       "QuorumExcludesUncertain",
