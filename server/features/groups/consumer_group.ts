@@ -333,9 +333,11 @@ export class ConsumerGroup implements Group {
     if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
     const owned = request.owned === null ? null : new Set(request.owned);
     if (isCurrent && !this.#isStable(member)) {
-      // The timeout removes a member that sends each heartbeat on a new connection.
-      if (hasReconnected) this.#startRebalanceTimeout(member, nowMs);
-      if (hasReconnected) throw this.#possiblyDelayedError(member);
+      if (hasReconnected) {
+        // The timeout removes a member that sends each heartbeat on a new connection.
+        this.#startRebalanceTimeout(member, nowMs);
+        throw this.#possiblyDelayedError(member);
+      }
       this.#reconcile(member, { owned, nowMs });
     }
     if (classic !== null) this.#startRebalanceTimeout(member, nowMs);

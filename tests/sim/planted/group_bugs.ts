@@ -30,7 +30,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "const partitions = new Set(assignmentOf(member)).intersection(member.target);",
   }),
   delayedHeartbeatConfirms: bug("a delayed heartbeat doesn't confirm a later revocation", {
-    from: "if (hasReconnected) throw this.#possiblyDelayedError(member);",
+    from: "throw this.#possiblyDelayedError(member);",
     to: "",
   }),
 };
