@@ -81,6 +81,23 @@ export class QueueHistory {
     this.#onFailure(`job ${partition}:${offset} comes as attempt ${attempt}, but ${broken.why}`);
   }
 
+  /**
+   * Records a confirmed renewal, and returns the delivery that continues it.
+   *
+   * If the confirmation arrives after the lease's end, the worker didn't hold the message in
+   * between. Another worker may have acquired and returned it, and the renewal is still valid (rule
+   * Q20). So that renewal counts as a delivery of its own.
+   */
+  wasRenewed(delivery: Delivery, renewal: { gotMs: number; heldUntilMs: number }): Delivery {
+    if (renewal.gotMs <= delivery.heldUntilMs) {
+      delivery.heldUntilMs = renewal.heldUntilMs;
+      return delivery;
+    }
+    const next = { ...delivery, ...renewal };
+    this.#job(delivery).deliveries.push(next);
+    return next;
+  }
+
   /** Records that the worker is about to accept the message. */
   accepting(delivery: Delivery): void {
     this.#job(delivery).mayBeAccepted = true;

@@ -18,3 +18,20 @@ Deno.test("QueueHistory lets only a deposed leader deliver an accepted job", () 
   assert.ok(fails(1100, { atMs: 900, isFailover: false }), "the old leader has closed its segment");
   assert.ok(fails(5000, { atMs: 900, isFailover: true }), "the old leader's lease has expired");
 });
+
+/** Returns the violations if a lease ends at 150 ms, and another worker has the job for 50 ms. */
+function violationsOf({ otherMs, renewedMs }: { otherMs: number; renewedMs: number }): string[] {
+  const history = new QueueHistory(assert.fail);
+  const job = { partition: 0, offset: 7, attempt: 1, askedMs: 0, gotMs: 0, heldUntilMs: 150 };
+  history.delivered(job, 0);
+  history.wasRenewed(job, { gotMs: renewedMs, heldUntilMs: 1500 });
+  history.delivered({ ...job, askedMs: otherMs, gotMs: otherMs, heldUntilMs: otherMs + 50 }, 0);
+  return history.check();
+}
+
+Deno.test("QueueHistory lets another worker have a job only before a late renewal", () => {
+  assert.deepEqual(violationsOf({ otherMs: 500, renewedMs: 1000 }), []);
+  assert.equal(violationsOf({ otherMs: 980, renewedMs: 1000 }).length, 1, "it still has the job");
+  assert.equal(violationsOf({ otherMs: 1100, renewedMs: 1000 }).length, 1, "after the renewal");
+  assert.equal(violationsOf({ otherMs: 500, renewedMs: 100 }).length, 1, "the renewal was timely");
+});

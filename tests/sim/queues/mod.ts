@@ -243,8 +243,11 @@ export class QueueLoad {
     await sleep(clock, plan === "late" ? Math.min(1.3 * leaseMs, 800) : random.between(0, 40));
     if (plan === "long") {
       const askedMs = clock.nowMs();
-      delivery.heldUntilMs = Math.min(delivery.heldUntilMs, earliestEnd(askedMs, 1500));
-      if (await say("renew", 1500)) delivery.heldUntilMs = earliestEnd(askedMs, 1500);
+      const heldUntilMs = earliestEnd(askedMs, 1500);
+      delivery.heldUntilMs = Math.min(delivery.heldUntilMs, heldUntilMs);
+      if (await say("renew", 1500)) {
+        delivery = history.wasRenewed(delivery, { gotMs: clock.nowMs(), heldUntilMs });
+      }
       await sleep(clock, random.between(0, 800));
     }
     if (plan === "reject" || plan === "return") {
