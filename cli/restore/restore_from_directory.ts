@@ -158,8 +158,9 @@ async function planAndRestore(run: Run): Promise<void> {
     return await planDirectoryRestore(survivors, deps);
   });
   // ⛔ This may be a directory of the library, whose topics are named only in its damaged journal.
-  if (plan.state.topics.size === 0 && sources.every(({ identity }) => identity === null)) {
-    throw new FailureError(`Found no node's identity or topics in ${paths}. Nothing was changed.`);
+  const hasNode = plan.survivors.some(({ identity, index }) => identity !== null || index > 0);
+  if (!hasNode && plan.state.topics.size === 0) {
+    throw new FailureError(`Found no data of a node in ${paths}. Nothing was changed.`);
   }
   const neededBytes = SPACE_FACTOR * plan.bytes + SPACE_BYTES_MIN;
   output.out(describeDirectory(plan));

@@ -18,11 +18,15 @@ function serve(dataDir: string, flags = "") {
   return { address: `127.0.0.1:${client}`, run: startCommand(words.trim(), {}) };
 }
 
-async function makeNode(dataDir: string, stop: Stop): Promise<void> {
+async function makeNode(
+  dataDir: string,
+  stop: Stop,
+  commands = ["topics create orders", "put orders first"],
+): Promise<void> {
   const { address, run } = serve(dataDir);
   try {
     await until("the node is ready", () => run.text.includes("Ready in"));
-    for (const words of ["topics create orders", "put orders first"]) {
+    for (const words of commands) {
       const cli = startCommand(`cli --addr ${address} ${words}`, {});
       assert.equal(await cli.code, 0, cli.text);
     }
@@ -195,4 +199,12 @@ Deno.test("A restore refuses the library's directory if its topics are lost", ()
       refusedBy: ["restore --from-dir"],
       error: /Nothing was changed/,
     });
+  }));
+
+Deno.test("A restore accepts a node's directory that has neither its identity nor topics", () =>
+  inFolder(async (folder) => {
+    await makeNode(folder, "SIGTERM", []);
+    for (const name of ["node.json", "node.copy"]) rmSync(`${folder}/${name}`);
+    const restore = startCommand(`restore --from-dir ${folder} --yes`, {});
+    assert.equal(await restore.code, 0, restore.text);
   }));
