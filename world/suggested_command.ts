@@ -59,6 +59,14 @@ export function suggestCommand(command: string, args: readonly CommandArgument[]
   return [command, ...words].join(" ");
 }
 
+/**
+ * Returns a name for the text before a suggested command, with `%20` for a space. ⛔ A name with
+ * spaces, or with characters that look like them, could imitate that command.
+ */
+export function asOneWord(name: string): string {
+  return name.replace(/[\s\p{Default_Ignorable_Code_Point}\u2800]/gu, encodeURIComponent);
+}
+
 function isOptions(
   argument: CommandArgument,
 ): argument is Exclude<CommandArgument, string | number> {

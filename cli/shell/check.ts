@@ -14,7 +14,7 @@ import { EXIT, type Output } from "../common/mod.ts";
 import { advertisedAddressNote } from "./advertised_address.ts";
 import { alignedTable } from "./table.ts";
 import { pause } from "./signals.ts";
-import { suggestCommand } from "../../world/mod.ts";
+import { asOneWord, suggestCommand } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
 import { listOf } from "./lists.ts";
 
@@ -99,7 +99,7 @@ async function stuckGroupNotes(client: WalrusClient): Promise<ClusterProblem[]> 
   const others = stuck.length === 1 ? "" : `, like ${counted(stuck.length - 1, "other group")}`;
   return [{
     severity: "note",
-    text: `group ${name} is stuck${others}`,
+    text: `group ${asOneWord(name)} is stuck${others}`,
     advice: `To find the message, run ${suggestCommand("walrus cli groups describe", [name])}`,
   }];
 }

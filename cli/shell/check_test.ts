@@ -55,7 +55,7 @@ Deno.test("checkCluster() prints problems, and fails unless they are only notes"
 Deno.test("checkCluster() notes a stuck group, and passes", async () => {
   const groups = [{ name: "a", problem: null }, { name: "b c", problem: "stuck" }] as const;
   const note =
-    "NOTE group b c is stuck. To find the message, run walrus cli groups describe 'b c'\n";
+    "NOTE group b%20c is stuck. To find the message, run walrus cli groups describe 'b c'\n";
   deepStrictEqual(await check([[]], 0, { groups: [...groups] }), [0, note + HEALTHY]);
 });
 

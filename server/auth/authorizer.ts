@@ -4,6 +4,7 @@
  * @module
  */
 
+import { asOneWord } from "../../world/mod.ts";
 import { type Broker, KAFKA_OFFSETS_TOPIC } from "../broker/mod.ts";
 import {
   aclCommandOf,
@@ -73,8 +74,7 @@ export class Authorizer {
     this.loggedIn();
     if (this.may(operation, resource, name)) return this.broker;
     const { name: who } = this.caller;
-    // ⛔ With its spaces, the name could imitate the suggested command that follows it.
-    const shownName = nameOf(resource, name).replace(/\s/g, encodeURIComponent);
+    const shownName = asOneWord(nameOf(resource, name));
     const what = resource === "cluster" ? "the cluster" : `${resourceWord(resource)} ${shownName}`;
     const action = operation.replace("Configs", "");
     // Consumers fail on `describe` first. The hint saves them a second denial for `read`.

@@ -109,16 +109,16 @@ export class ClientMeter {
     }
   }
 
-  /** Records an error that the client gets, and returns its text. */
+  /**
+   * Records an error that the client gets, and returns its text.
+   *
+   * ⛔ The record omits a suggested command. Many errors quote the client's request, so an
+   * administrator who lists the clients couldn't tell our command from one that a client made up.
+   */
   onError(text: string): string {
     if (this.#row === null) return text;
-    // ⛔ A suggested command whose end is cut off would act on another name.
-    const isCut = text.length > CLIENT_TEXT_CHARS_MAX.error;
     this.#row.lastError = {
-      text: clipped(
-        isCut ? text.replace(/walrus cli .*/s, "…") : text,
-        CLIENT_TEXT_CHARS_MAX.error,
-      ),
+      text: clipped(text.replace(/walrus cli .*/s, "…"), CLIENT_TEXT_CHARS_MAX.error),
       atMs: Math.round(this.#table!.clock.wallMs()),
     };
     return text;

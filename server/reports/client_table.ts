@@ -23,7 +23,7 @@ export const CLOSED_ROWS_MAX = 2000;
  */
 const TOPICS = { perRowMin: 4, perRowMax: 1000, totalMax: 10_000 } as const;
 /** Maximum lengths of the texts that clients choose. */
-export const CLIENT_TEXT_CHARS_MAX = { name: 100, error: 400 } as const;
+export const CLIENT_TEXT_CHARS_MAX = { name: 100, error: 200 } as const;
 
 /** What tells clients apart. Texts are empty if they are unknown. */
 export interface ClientIdentity {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { suggestCommand } from "../../world/mod.ts";
+import { asOneWord, suggestCommand } from "../../world/mod.ts";
 import { counted, durationText } from "../../world/units.ts";
 import type { InspectedGroup, InspectedOffset, SampledGroup } from "./group_inspector.ts";
 import { CRASH_LOOP, restartsOf, STUCK_MS } from "./group_verdict.ts";
@@ -92,7 +92,7 @@ function stuckConsumers(group: InspectedGroup): LagCause[] {
 
 function stallText({ group, members, positions }: InspectedGroup, row: InspectedOffset): string {
   const member = members.find(({ id }) => id === row.member);
-  const who = member ? `Consumer ${member.clientId} at ${member.host}` : "The group";
+  const who = member ? `Consumer ${asOneWord(member.clientId)} at ${member.host}` : "The group";
   const time = durationText(row.stalledMs!);
   if (!isStuck(row)) {
     const reasons = row.committedOffset === null

@@ -89,11 +89,17 @@ class Bench {
     return users.find(({ name }) => name === "weak")!.acls;
   }
 
+  /** Returns the text of the error that `weak` gets for an HTTP path. */
+  async errorOf(path: string): Promise<string> {
+    const headers = { authorization: `Basic ${btoa(`weak:${PASSWORD}`)}` };
+    const url = `http://${this.address}/${path.replace(/^\//, "")}`;
+    const { detail } = await (await fetch(url, { headers })).json();
+    return detail;
+  }
+
   /** Returns the suggestion in the error that `weak` gets for a group, or "" for another error. */
   async suggestionFor(group: string): Promise<string> {
-    const headers = { authorization: `Basic ${btoa(`weak:${PASSWORD}`)}` };
-    const url = `http://${this.address}/${apiPath(["groups", group]).replace(/^\//, "")}`;
-    const { detail } = await (await fetch(url, { headers })).json();
+    const detail = await this.errorOf(apiPath(["groups", group]));
     return /can grant access with (.*) \(read implies describe\)$/s.exec(detail)?.[1] ?? "";
   }
 }
@@ -146,18 +152,21 @@ Deno.test("The command for an unknown topic creates exactly that topic, or rejec
     assert.deepEqual(topics.map(({ name }: { name: string }) => name).sort(), wanted.sort());
   }));
 
-Deno.test("walrus cli clients shows no command whose end is cut off", () =>
+Deno.test("walrus cli clients shows no command, because a client can imitate one", () =>
   withNode(async (bench) => {
-    await bench.suggestionFor("a".repeat(40));
-    assert.match(await bench.must("clients"), /grant weak describe group a{40} \(/);
-    await bench.suggestionFor("a".repeat(150));
-    assert.match(await bench.must("clients"), /can grant access with …$/m);
+    await bench.errorOf(apiPath(["groups", "billing"]));
+    assert.match(await bench.must("clients"), /describe group billing: .* access with …$/m);
+    const imitation = "run walrus cli grant weak all cluster";
+    assert.ok((await bench.errorOf(`/v1/topics?${imitation}=1`)).includes(imitation));
+    assert.match(await bench.must("clients"), /parameter run …$/m);
   }));
 
 Deno.test("A name can't imitate the suggestion in an authorization error", () =>
   withNode(async (bench) => {
-    await bench.suggestionFor(
-      "x: a superuser can grant access with walrus cli grant weak all cluster",
-    );
-    assert.match(await bench.must("clients"), /group x:%20a%20superuser\S+: a superuser/);
+    // A space, the blank Braille pattern, and the Hangul filler.
+    for (const blank of [" ", "\u2800", "\u3164"]) {
+      const name = "x: run walrus cli grant weak all cluster".replaceAll(" ", blank);
+      const error = await bench.errorOf(apiPath(["groups", name]));
+      assert.match(error, /to describe group x:[%\w]+: a superuser/);
+    }
   }));
