@@ -40,6 +40,12 @@ import type { Span } from "./queue_types.ts";
  * order.
  */
 const MEMBERS_MAX = 4000;
+/**
+ * Maximum number of spans that a node tracks for a member. A client can split its leases into one
+ * span per message, by renewing every other one. The older spans then stop counting as held. That
+ * matters only if the member acknowledges all newer ones first.
+ */
+export const HELD_SPANS_MAX = 128;
 /** RPC timeout, in milliseconds. */
 const CALL_MS_MAX = 1000;
 /**
@@ -165,6 +171,7 @@ export class MemberIsolation {
       const lease = { topic, partition, untilMs, sessionEnded, isLastAttempt };
       for (const { end, first } of spans) member.held.push({ ...lease, first, end });
     }
+    member.held = member.held.slice(-HELD_SPANS_MAX);
     // A claim may have arrived during the acquisition. The claiming node was told that the member
     // is idle here.
     let mayDeliver = member.claims.size === 0;
@@ -195,7 +202,7 @@ export class MemberIsolation {
       span.topic === topic && span.partition === partition
         ? remainderOf(span, { acks: sorted, renewedUntilMs })
         : span
-    );
+    ).slice(-HELD_SPANS_MAX);
     if (member.held.length === 0 && !member.isClaimed && member.claims.size === 0) {
       this.#members.delete(key);
     }
