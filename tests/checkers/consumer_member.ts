@@ -44,6 +44,8 @@ const CHANCE = {
   leave: 0.03,
   /** For each batch. It is low, because a crashed member keeps its partitions for 45 seconds. */
   otherMisbehavior: 0.03,
+  /** For each pause between heartbeats. The client reconnects, and sees no error. */
+  idleReset: 0.02,
   /** For each heartbeat: one with an assignment or a list of partitions, and any other. */
   networkFault: { eventful: 0.15, other: 0.01 },
 };
@@ -152,6 +154,7 @@ export class ConsumerMember extends GroupMember {
         await this.#heartbeat();
         const intervalMs = random.between(0, HEARTBEAT_BATCHES * this.thinkMsMax);
         await sleep(clock, intervalMs, this.#wake.signal).catch(() => {});
+        if (this.#hasFault(CHANCE.idleReset)) this.#disconnect();
       } catch (error) {
         this.#onHeartbeatError(error instanceof ResponseError ? error.code : null);
         await sleep(clock, RECONNECT_MS);
@@ -225,12 +228,14 @@ export class ConsumerMember extends GroupMember {
     return { errorCode, memberEpoch, partitions };
   }
 
+  #disconnect(): void {
+    this.#connection?.close();
+    this.#connection = null;
+  }
+
   #onHeartbeatError(code: number | null): void {
     this.#model.onError();
-    if (isCoordinatorLost(code)) {
-      this.#connection?.close();
-      this.#connection = null;
-    }
+    if (isCoordinatorLost(code)) this.#disconnect();
     if (code !== ERROR_CODES.UNKNOWN_MEMBER_ID && code !== ERROR_CODES.FENCED_MEMBER_EPOCH) return;
     this.#model = new ConsumerModel(this.#client);
     this.positions = new Map();
@@ -243,6 +248,8 @@ export class ConsumerMember extends GroupMember {
     const positions = new Map(this.positions.entries().filter(([each]) => !using.has(each)));
     for (const partition of positions.keys()) this.positions.delete(partition);
     for (const partition of disclaimed) positions.delete(partition);
+    // A disclaimed partition may have left and returned before the application gave it up.
+    for (const [partition, position] of positions) position.since = this.#since.get(partition)!;
     if (positions.size > 0) this.#revoked = { former: this.identity, positions };
     if (!this.isAlive) return;
     const untilMs = Math.min(

@@ -333,11 +333,7 @@ export class ConsumerGroup implements Group {
     if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
     const owned = request.owned === null ? null : new Set(request.owned);
     if (isCurrent && !this.#isStable(member)) {
-      if (hasReconnected) {
-        // The timeout removes a member that sends each heartbeat on a new connection.
-        this.#startRebalanceTimeout(member, nowMs);
-        throw this.#possiblyDelayedError(member);
-      }
+      if (hasReconnected) return reply(this.#deferReconciliation(member, { owned, nowMs }));
       this.#reconcile(member, { owned, nowMs });
     }
     if (classic !== null) this.#startRebalanceTimeout(member, nowMs);
@@ -536,7 +532,8 @@ export class ConsumerGroup implements Group {
       return false;
     }
     // Accept a newer epoch from the previous coordinator, which persisted epochs only when
-    // partition ownership changed.
+    // partition ownership changed. Only a delayed heartbeat can have started a timeout before.
+    if (epoch > member.epoch) member.revokeByMs = Infinity;
     member.epoch = epoch;
     return true;
   }
@@ -725,6 +722,37 @@ export class ConsumerGroup implements Group {
   }
 
   /**
+   * Handles a heartbeat that would advance a reconciliation, but is on another connection than the
+   * member's previous one. It may have been delayed:
+   *
+   * 1. A heartbeat that lists only A times out. The member reconnects, and repeats it.
+   * 2. The member receives B, in the same epoch. Later, it is told to revoke B.
+   * 3. The first heartbeat arrives, and looks like the confirmation.
+   *
+   * A member has one heartbeat in flight, so one that follows another on the same connection is
+   * current. The coordinator waits for that one. If this heartbeat has a list of partitions, a
+   * retriable error makes the member repeat it. Nobody repeats a delayed one.
+   *
+   * ⛔ A heartbeat without a list gets no error. Java's consumer would then list its last completed
+   * assignment. That omits the partitions which it is just taking over, so they would look revoked.
+   * It gets no assignment either, which after a failover could withdraw a revocation.
+   */
+  #deferReconciliation(
+    member: Member,
+    { owned, nowMs }: { owned: ReadonlySet<PartitionId> | null; nowMs: number },
+  ): HeartbeatResult {
+    // The timeout removes a member that sends each heartbeat on a new connection.
+    this.#startRebalanceTimeout(member, nowMs);
+    const { id: memberId, epoch } = member;
+    if (owned === null) {
+      return { memberId, epoch, heartbeatMs: WAITING_HEARTBEAT_MS, partitions: null };
+    }
+    const text = `member ${memberId} of group ${this.id} has reconnected during a rebalance: ` +
+      "repeat the heartbeat on this connection";
+    throw new GroupError("possiblyDelayed", text);
+  }
+
+  /**
    * Whether this coordinator or a previous one may have told the member to revoke the partition.
    *
    * Pending revocations are not persisted, but the group epoch is, and a revoking member is behind
@@ -863,24 +891,6 @@ export class ConsumerGroup implements Group {
     const text = `member ${id} of group ${this.id} has epoch ${epoch}, not ${requestEpoch}: ` +
       "rejoin the group";
     return new GroupError("fencedEpoch", text);
-  }
-
-  /**
-   * Returns the error for a heartbeat that would advance a reconciliation, but is on another
-   * connection than the member's previous one. It may have been delayed:
-   *
-   * 1. A heartbeat that lists only A times out. The member reconnects, and repeats it.
-   * 2. The member receives B, in the same epoch. Later, it is told to revoke B.
-   * 3. The first heartbeat arrives, and looks like the confirmation.
-   *
-   * A member has one heartbeat in flight, so one that follows another on the same connection is
-   * current. After this retriable error, a client repeats its heartbeat there, with all fields.
-   * Nobody repeats a delayed one.
-   */
-  #possiblyDelayedError({ id }: Member): GroupError {
-    const text = `member ${id} of group ${this.id} has reconnected during a rebalance: ` +
-      "repeat the heartbeat on this connection";
-    return new GroupError("possiblyDelayed", text);
   }
 
   #stale({ epoch, id }: Member, requestEpoch: number): GroupError {

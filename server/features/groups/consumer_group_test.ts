@@ -304,6 +304,33 @@ Deno.test("ConsumerGroup accepts a confirmation only on the connection of the la
   assert.deepEqual(scene.shares(), { a: "01", b: "23" });
 });
 
+Deno.test("ConsumerGroup doesn't make a member list its partitions after a quiet reconnect", () => {
+  const scene = new Scene();
+  for (const who of ["a", "b"]) scene.beat(who);
+  const quiet = { connection: Symbol(), owned: null };
+  const { heartbeatMs, partitions } = scene.beat("a", quiet) as HeartbeatResult;
+  assert.deepEqual({ heartbeatMs, partitions }, { heartbeatMs: 500, partitions: null });
+  scene.beat("a", quiet);
+  scene.beat("b");
+  assert.deepEqual(scene.shares(), { a: "01", b: "" });
+});
+
+Deno.test("ConsumerGroup keeps a stable member whose heartbeat was delayed across a failover", () => {
+  const scene = new Scene(1);
+  scene.beat("a");
+  const { epoch } = scene.clients.get("a")!;
+  scene.setTopic("mail", 1, 2);
+  scene.beat("b", { topics: ["mail"] });
+  scene.settle();
+  scene.moveOn();
+  assert.equal(scene.beat("a", { epoch, connection: Symbol("old") }), "possiblyDelayed");
+  const current = { connection: Symbol("current") };
+  scene.beat("a", current);
+  scene.nowMs += REBALANCE_MS;
+  scene.group.tick(scene.nowMs);
+  assert.notEqual(scene.beat("a", current), "unknownMember");
+});
+
 Deno.test("ConsumerGroup doesn't take a static member's delayed join for a revocation", () => {
   const scene = new Scene();
   const join = { instanceId: "i", epoch: JOIN_EPOCH, owned: [], topics: ["logs"] };

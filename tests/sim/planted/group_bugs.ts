@@ -30,7 +30,7 @@ export const PLANTED_GROUP_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "const partitions = new Set(assignmentOf(member)).intersection(member.target);",
   }),
   delayedHeartbeatConfirms: bug("a delayed heartbeat doesn't confirm a later revocation", {
-    from: "throw this.#possiblyDelayedError(member);",
+    from: "if (hasReconnected) return reply(this.#deferReconciliation(member, { owned, nowMs }));",
     to: "",
   }),
 };
