@@ -741,8 +741,9 @@ export class ConsumerGroup implements Group {
     member: Member,
     { owned, nowMs }: { owned: ReadonlySet<PartitionId> | null; nowMs: number },
   ): HeartbeatResult {
-    // The timeout removes a member that sends each heartbeat on a new connection.
-    this.#startRebalanceTimeout(member, nowMs);
+    // The timeout removes a member that sends each heartbeat on a new connection. It starts only
+    // after a session timeout, because the member hasn't been asked to revoke anything yet.
+    this.#startRebalanceTimeout(member, nowMs + this.#sessionMs);
     const { id: memberId, epoch } = member;
     if (owned === null) {
       return { memberId, epoch, heartbeatMs: WAITING_HEARTBEAT_MS, partitions: null };

@@ -325,10 +325,11 @@ Deno.test("ConsumerGroup keeps a stable member whose heartbeat was delayed acros
   scene.moveOn();
   assert.equal(scene.beat("a", { epoch, connection: Symbol("old") }), "possiblyDelayed");
   const current = { connection: Symbol("current") };
-  scene.beat("a", current);
-  scene.nowMs += REBALANCE_MS;
-  scene.group.tick(scene.nowMs);
-  assert.notEqual(scene.beat("a", current), "unknownMember");
+  for (let waitedMs = 0; waitedMs <= 2 * SESSION_MS; waitedMs += REBALANCE_MS) {
+    for (const who of ["a", "b"]) assert.notEqual(scene.beat(who, current), "unknownMember");
+    scene.nowMs += REBALANCE_MS;
+    scene.group.tick(scene.nowMs);
+  }
 });
 
 Deno.test("ConsumerGroup doesn't take a static member's delayed join for a revocation", () => {
@@ -363,9 +364,12 @@ Deno.test("ConsumerGroup gives each of two consecutive revocations the whole reb
 Deno.test("ConsumerGroup removes a member whose heartbeats never share a connection", () => {
   const scene = new Scene();
   for (const who of ["a", "b"]) scene.beat(who);
-  assert.equal(scene.beat("a", { connection: Symbol() }), "possiblyDelayed");
-  scene.nowMs += REBALANCE_MS;
-  scene.group.tick(scene.nowMs);
+  for (let waitedMs = 0; waitedMs < SESSION_MS + REBALANCE_MS; waitedMs += 1000) {
+    assert.equal(scene.beat("a", { connection: Symbol() }), "possiblyDelayed");
+    scene.beat("b");
+    scene.nowMs += 1000;
+    scene.group.tick(scene.nowMs);
+  }
   scene.beat("b");
   assert.deepEqual(scene.shares().b, "0123");
 });
