@@ -172,10 +172,10 @@ function consumerMember(n: number): Arbitrary<RequestStep> {
       ...fields,
     }, {
       learn(known, { assignment, errorCode, memberEpoch }) {
-        if (errorCode === 0 && memberEpoch > 0) known.set(`epoch ${n}`, memberEpoch);
-        if (errorCode === 0 && assignment !== null) {
-          known.set(`assignment ${n}`, assignment.topicPartitions);
-        }
+        if (errorCode !== 0) return;
+        known.set("follows leave", known.get("is leave")).set("is leave", memberEpoch === -1);
+        if (memberEpoch > 0) known.set(`epoch ${n}`, memberEpoch);
+        if (assignment !== null) known.set(`assignment ${n}`, assignment.topicPartitions);
       },
     });
   return weighted(

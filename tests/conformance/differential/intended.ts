@@ -332,6 +332,10 @@ export const INTENDED: readonly Intended[] = [
         /Heartbeat error: NONE, REBALANCE_IN_PROGRESS/,
         ({ known }) => known.get("stopped while revoking"),
       ),
+      inMixedGroup(
+        /SyncGroup assignment: .*/,
+        ({ kafka, known }) => known.get("stopped while revoking") && kafka.includes('"counts":[]'),
+      ),
     ),
   },
   {
@@ -399,6 +403,11 @@ export const INTENDED: readonly Intended[] = [
     kafka: "Computes one assignment",
     walrus: "Computes two, which may move other partitions",
     reason: "Each assignment is computed at once.",
+    // The new member waits for a partition that has an owner, although another one is free.
+    matches: like(
+      /ConsumerGroupHeartbeat assigned: 1, 0/,
+      (each) => each.known.get("follows leave") && sends(/"memberEpoch":0,/)(each),
+    ),
     divergesAt: (summary, { known }) =>
       /^JoinGroup .*"NONE"/.test(summary) && known.get("left since heartbeat"),
   },

@@ -90,8 +90,11 @@ const LEAVE: Options = {
 const HEARTBEAT: Options = {
   learn(known, { assignment, errorCode, memberEpoch }, { instanceId, topicPartitions }) {
     if (errorCode !== 0) return;
-    known.set("stopped while revoking", memberEpoch === -2 && known.get("is revoking"));
     const countOf = (topics: Body) => topics?.[0]?.partitions.length ?? 0;
+    // The member has both partitions, and hasn't yet heard that the classic member is to get one.
+    const hasBoth = known.has("classic state") && countOf(known.get("assignment")) === 2;
+    const mustRevoke = known.get("is revoking") || hasBoth;
+    known.set("stopped while revoking", memberEpoch === -2 && mustRevoke);
     known.set(
       "is revoking",
       // While a member is stopped, it can't revoke what a new member should get.
