@@ -249,13 +249,17 @@ export const INTENDED: readonly Intended[] = [
     kafka: "May report that the group doesn't exist",
     walrus: "Describes the group",
     reason: "It has members.",
-    matches: like(
-      /DescribeGroups .*/,
-      (each) =>
-        /"Dead"|GROUP_ID_NOT_FOUND/.test(textOf(each.kafkaItem)) &&
-        /Rebalance$/.test(each.walrusItem.groupState) &&
-        after(/^OffsetCommit .*4097 characters[^]*^JoinGroup/m)(each),
-    ),
+    matches: (each) =>
+      after(/^OffsetCommit .*4097 characters[^]*^JoinGroup/m)(each) && either(
+        like(
+          /DescribeGroups .*/,
+          ({ kafkaItem, walrusItem }) =>
+            /"Dead"|GROUP_ID_NOT_FOUND/.test(textOf(kafkaItem)) &&
+            /Rebalance$/.test(walrusItem.groupState),
+        ),
+        // The oldest version has no state.
+        like(/ListGroups groups: absent, .*groupState:(\w+Rebalance)?,.*/),
+      )(each),
   },
   {
     request: "A rejected OffsetCommit lists a partition twice",
@@ -621,8 +625,7 @@ export const INTENDED: readonly Intended[] = [
     matches: either(
       like(
         /TxnOffsetCommit error: INVALID_TXN_STATE, (NONE|OFFSET_METADATA_TOO_LARGE)/,
-        ({ history, version }) =>
-          version === "oldest" && /AddOffsetsToTxn|TxnOffsetCommit newest/.test(history),
+        ({ history, version }) => version === "oldest" && history.includes("AddOffsetsToTxn"),
       ),
       like(
         /TxnOffsetCommit partitions: absent, .*/,
