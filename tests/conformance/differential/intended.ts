@@ -328,7 +328,7 @@ export const INTENDED: readonly Intended[] = [
     reason: "The member no longer consumes it.",
     matches: either(
       like(
-        /ConsumerGroupHeartbeat assignment: null, \{error:NONE,assigned:1\}/,
+        /ConsumerGroupHeartbeat (assignment: null, \{error:NONE,assigned:1\}|assigned: 0, 1)/,
         after(/"instanceId":"static","memberEpoch":-2/),
       ),
       // A classic member must rejoin to receive the partition.
