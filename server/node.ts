@@ -54,6 +54,7 @@ import { DecompressionBudget } from "./records/mod.ts";
 import {
   type Change,
   METADATA_FORMAT,
+  METADATA_FORMAT_MIN,
   METADATA_RPC,
   MetadataMachine,
   type NodeInfo,
@@ -71,6 +72,7 @@ import {
   WARN_AFTER_SHUTDOWN_MS,
 } from "./rpc/mod.ts";
 import { listenForClients, withListenFlag } from "./client_ports.ts";
+import { convertCluster } from "./conversion.ts";
 import type { NodeCredentials, NodeDirectory } from "./node_directory.ts";
 import { rolledBackText } from "./rpc/node_epochs.ts";
 import { restartEvent, restoreEvent } from "./replication/mod.ts";
@@ -278,7 +280,10 @@ export class RunningNode implements Node {
     this.#startAbort.signal.throwIfAborted();
     await this.#makeOrJoinCluster(ports);
     await this.#warnIfNoBackup();
+    // Decide first, because the replay of the Raft log changes the version in the identity.
+    const needsConversion = this.#identity.format < METADATA_FORMAT_MIN;
     const raft = await this.#startRaft(store, peers);
+    if (needsConversion) await this.#convert(raft, ports);
     this.#clusterWatch = watchForOtherClusters(
       {
         ...this.#world,
@@ -330,6 +335,7 @@ export class RunningNode implements Node {
     this.#dispatcher.add(this.#services.endpoints, { isComplete: true });
     this.#isAnnounced = true;
     this.#services.start();
+    if (needsConversion) this.#services.onConverted();
     await this.#waitUntilAnnounced();
     await this.#access.start(this.#services.metadata);
     this.#startAbort.signal.throwIfAborted();
@@ -651,6 +657,27 @@ export class RunningNode implements Node {
       ...(snapshotEntries !== undefined && { snapshotEntries }),
     });
     return this.#raft;
+  }
+
+  async #convert(raft: RaftNode, { clients, peers, self }: Ports): Promise<void> {
+    const startingBroker = this.#broker;
+    this.#isAnnounced = true;
+    // The wait may be long, and a request at the gate would time out before it learns why.
+    clients.startGate.open();
+    await convertCluster({
+      clock: this.#world.clock,
+      logger: this.#logger,
+      machine: this.#machine,
+      raft,
+      peers,
+      dispatcher: this.#dispatcher,
+      self,
+      members: membersOf(this.#config),
+      signal: this.#startAbort.signal,
+      onBroker: (broker) => this.#broker = broker,
+    });
+    clients.startGate.close(0);
+    this.#broker = startingBroker;
   }
 
   async #waitUntilAnnounced(): Promise<void> {

@@ -12,6 +12,7 @@ import { NodeEpochHistory } from "./cluster/membership/node_epoch_history.ts";
 import { startErasure } from "./cluster/repair/mod.ts";
 import { RollbackDetector } from "./cluster/rollback_detection/mod.ts";
 import { type BackgroundJobs, membersOf, type NodeConfig } from "./common/mod.ts";
+import { METADATA_FORMAT_MIN } from "./metadata/mod.ts";
 import { openNodeStore } from "./open_node_store.ts";
 import type { NodeWorld } from "./types.ts";
 
@@ -40,6 +41,11 @@ export async function openNodeDirectory(
   const identityFile = await openIdentity(disk, config.nodeId, random);
   const { identity } = identityFile;
   const isMember = identity.clusterId !== null;
+  if (identity.format < METADATA_FORMAT_MIN) {
+    logger.log("warn", "converting the data of an earlier release; this can't be rolled back", {
+      metadataVersion: identity.format,
+    });
+  }
   const urgent = new Set<string>();
   // ⛔ Open the log store before any write. If files are missing, the directory must remain
   // untouched.

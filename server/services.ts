@@ -95,6 +95,13 @@ export class Services {
     this.#startReplicas();
   }
 
+  /** Tells the components of the election and the commands that preceded their start. */
+  onConverted(): void {
+    for (const listener of notifyOrderOf(this.#components)) listener.metadataChanged?.(null);
+    this.#deps.rollbackDetector.nodesChanged();
+    this.raftChanged();
+  }
+
   stop(): void {
     this.#isStopped = true;
     for (const component of stopOrderOf(this.#components)) component.stop?.();

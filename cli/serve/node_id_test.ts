@@ -22,7 +22,6 @@ Deno.test("chooseNodeId() gives no default to a node that should join", () => {
   const joining = [
     "--join db1:6000",
     "--join 127.0.0.1:6000",
-    "--initial-peer db1:6000",
     `--join-token ${makeJoinToken("secret", 9000)}`,
   ];
   for (const flags of joining) {

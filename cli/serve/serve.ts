@@ -14,7 +14,7 @@ import {
   Passwords,
   startNode,
 } from "../../server/mod.ts";
-import { readIdentity, requireRunnableFormat } from "../../server/cluster/membership/identity.ts";
+import { readIdentity } from "../../server/cluster/membership/identity.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import type { BackgroundJob } from "../../server/common/mod.ts";
 import { DiskError, formatAddress, isLoopback, type Logger } from "../../world/mod.ts";
@@ -246,9 +246,8 @@ async function serveFrom(
   const certificateWatch = watchCertificate({ clock, endMs: () => endMs ?? Infinity, logger });
   let ownerListener: UnixListener | null = null;
   try {
-    // UP4, UP5. Refuse the directory of another release before its owner token is replaced.
+    // UP4. Refuse the directory of a newer release before its owner token is replaced.
     const identity = await readIdentity(disk);
-    if (identity !== null) requireRunnableFormat(identity);
     const nodeId = chooseNodeId(plan, identity);
     plan = { ...plan, config: { ...plan.config, nodeId } };
     logger.log("info", `Walrus ${VERSION}`, { node: nodeId, dataDir: resolve(dataDir) });

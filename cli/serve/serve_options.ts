@@ -94,7 +94,6 @@ export interface ServeFlags {
   clusterPasswordFile?: string;
   join?: Address[];
   joinToken?: string;
-  initialPeer?: string;
   logFile?: string;
   logFormat: LogFormat;
   auditLog?: string;
@@ -120,7 +119,7 @@ export interface ServePlan {
   /** `null` selects a temporary directory, which is removed when the node stops. */
   dataDir: string | null;
   /** The flag that shows that this node is meant for a cluster with others, or `null`. */
-  joinFlag: "--join" | "--join-token" | "--initial-peer" | null;
+  joinFlag: "--join" | "--join-token" | null;
   /** `null` disables backups. `bytesPerSecond` is the upload rate limit. */
   bucket: { url: string; bytesPerSecond: number } | null;
   bootstrap: BootstrapMode;
@@ -221,14 +220,6 @@ export function makeServeCommand(): Command {
   for (const setting of Object.values<Setting>(REGISTRY_SETTINGS)) {
     command.addOption(optionOf(setting));
   }
-  // The original's first node can list its peers. Here, each peer registers when it joins.
-  command.optionsGroup("Compatibility with the original Walrus:")
-    .addOption(new Option("--initial-peer <host:port>", "ignored; nodes join with --join"))
-    .addOption(new Option("--port <port>", "alias of --client-port").argParser(port))
-    .on(
-      "option:port",
-      () => command.setOptionValueWithSource("clientPort", command.getOptionValue("port"), "cli"),
-    );
   return command
     .hook("preAction", maybeUseFreeRaftPort)
     .addHelpText(
@@ -501,10 +492,9 @@ function otherNodes(
   return { join: first, ...(others.length > 0 && { otherMembers: others }) };
 }
 
-function joinFlagOf({ initialPeer, join, joinToken }: ServeFlags): ServePlan["joinFlag"] {
+function joinFlagOf({ join, joinToken }: ServeFlags): ServePlan["joinFlag"] {
   if (join !== undefined) return "--join";
-  if (joinToken !== undefined) return "--join-token";
-  return initialPeer === undefined ? null : "--initial-peer";
+  return joinToken === undefined ? null : "--join-token";
 }
 
 /**

@@ -218,14 +218,6 @@ Deno.test("planServe() falls back to RUST_LOG, and ignores what it doesn't under
   strictEqual(plan(["--dev"], variables).logThreshold, "error");
 });
 
-Deno.test("planServe() accepts --port and --initial-peer of the original Walrus", () => {
-  const original = "--node-id 1 --port 9091 --initial-peer n2:6002 --initial-peer n3:6003";
-  deepStrictEqual(plan(original.split(" ")), {
-    ...plan(["--node-id", "1", "--client-port", "9091"]),
-    joinFlag: "--initial-peer",
-  });
-});
-
 Deno.test("planServe() rejects invalid settings, and names them", () => {
   const refused: [string, RegExp, Record<string, string>?][] = [
     ["--dev --data-dir ./data", /omit --data-dir/],

@@ -228,8 +228,7 @@ export class MessageWindow {
     while (this.#pages.length > 1 && this.#isTooLarge()) this.#evictOpposite(direction);
     this.messages = this.#pages.flatMap(({ messages }) => messages);
     this.unreadable = this.#pages.flatMap(({ unreadable }) => unreadable);
-    // During a rolling upgrade, a 0.5.0 node may respond, and its pages lack the field.
-    this.trimmed = this.#pages.flatMap(({ trimmed = [] }) => trimmed);
+    this.trimmed = this.#pages.flatMap(({ trimmed }) => trimmed);
     this.#onChange();
   }
 

@@ -109,7 +109,7 @@ export class MetadataMachine implements StateMachine {
     return outcome;
   }
 
-  /** False while the node replays the entries that precede an earlier upgrade's finalization. */
+  /** False while the node replays the entries that precede a conversion (rule UP5). */
   get canSnapshot(): boolean {
     return this.#state.format >= METADATA_FORMAT_MIN;
   }

@@ -1,6 +1,6 @@
 /**
- * The effects of `mirrorAcls` and `promoteTopics` on ACLs up to metadata version 3. A restore from
- * an older backup replays such commands, and must compute the same state, so this code must not
+ * The effects of `mirrorAcls` and `promoteTopics` on ACLs up to metadata version 3. A conversion or
+ * a restore replays such commands, and must compute the same state, so this code must not
  * change. `mirror_acls.ts` has the current rules.
  *
  * @module

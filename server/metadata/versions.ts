@@ -1,7 +1,7 @@
 /**
  * Metadata versions, as Kafka's `metadata.version` (KIP-778). One number decides which formats a
- * cluster writes: in Raft, on disk, in the bucket and between nodes. Only an operator raises it, by
- * finalizing an upgrade. Until then, the previous release can read everything. See
+ * cluster writes: in Raft, on disk, in the bucket and between nodes. An operator raises it by
+ * finalizing an upgrade. Until then, the last release can read everything. See
  * docs/internals/upgrades.md for rules UP1 to UP5.
  *
  * @module
@@ -65,6 +65,17 @@ export function tooOldText(
 }
 
 /**
+ * Returns the nodes whose build doesn't support a metadata version. It omits those that an operator
+ * has declared lost: they can't be upgraded, and removing them may itself need the new version. If
+ * one returns with its old build, the others reject it (rule UP3).
+ */
+export function nodesWithout(state: VersionedState, format: number): NodeInfo[] {
+  return [...state.nodes.values()].filter((node) =>
+    formatMaxOf(node) < format && !state.declaredLost.has(node.id)
+  );
+}
+
+/**
  * Applies `raiseFormat`. Returns the rejection reason, or `null`.
  *
  * The command finalizes an upgrade, so every node must support the new metadata version (rule UP2).
@@ -80,12 +91,7 @@ export function raiseFormat(
   changes: Change[],
 ): string | null {
   if (format <= state.format) return null;
-  // Find the nodes whose build doesn't support the new version. Ignore those that an operator has
-  // declared lost: they can't be upgraded, and removing them may itself need the new version. If
-  // one returns with its old build, the others reject it (rule UP3 in docs/internals/upgrades.md).
-  const older = [...state.nodes.values()].filter((node) =>
-    formatMaxOf(node) < format && !state.declaredLost.has(node.id)
-  );
+  const older = nodesWithout(state, format);
   if (older.length > 0) {
     const names = older.map(({ id }) => `node ${id}`).join(", ");
     return `metadata version ${format} is not supported by ${names}: upgrade or remove each of them first`;

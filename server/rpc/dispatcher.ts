@@ -43,6 +43,13 @@ export class RpcDispatcher {
     this.#isComplete = isComplete;
   }
 
+  /** Removes services that {@link add} has added. */
+  remove(services: readonly Endpoints[]): void {
+    for (const { method } of services.flatMap((service) => Object.values(service))) {
+      this.#endpoints.delete(method.id);
+    }
+  }
+
   /**
    * Handles one request. A bug fails only that RPC, and is logged here because the caller gets no
    * stack trace.

@@ -53,7 +53,7 @@
  */
 
 import { MAX_BODY_BYTES } from "../common/config.ts";
-import { METADATA_FORMAT, upgradePathFrom } from "../common/metadata_version.ts";
+import { METADATA_FORMAT } from "../common/metadata_version.ts";
 import {
   type Address,
   address,
@@ -95,10 +95,12 @@ import {
 } from "./proof.ts";
 
 /**
- * The inter-node protocol version. Nodes are compatible if their versions differ by at most one. It
- * is also the newest metadata version that the node supports.
+ * The inter-node protocol version. It is also the newest metadata version that the node supports.
+ * A node accepts peers from {@link PROTOCOL_VERSION_MIN} up to the version after its own.
  */
 export const PROTOCOL_VERSION: number = METADATA_FORMAT;
+/** The protocol version of the last release. No earlier release may run beside this build. */
+export const PROTOCOL_VERSION_MIN = 6;
 /** The cluster UUID of a node that belongs to no cluster yet. */
 export const NO_CLUSTER = "00000000-0000-0000-0000-000000000000";
 /** A `welcome` needs no nonce, because its proof covers the nonces of `hello` and `challenge`. */
@@ -245,11 +247,8 @@ const HELLO = struct<NodeIdentity & Opening>({
 });
 
 /** Encodes the body of `hello` and `welcome`. */
-export function encodeHello(
-  self: NodeIdentity,
-  { version = PROTOCOL_VERSION, ...opening }: Opening & { version?: number | undefined },
-): Uint8Array {
-  const writer = new ByteWriter().u32(MAGIC).u16(version);
+export function encodeHello(self: NodeIdentity, opening: Opening): Uint8Array {
+  const writer = new ByteWriter().u32(MAGIC).u16(PROTOCOL_VERSION);
   HELLO.write(writer, { ...self, ...opening });
   return writer.copy();
 }
@@ -280,12 +279,9 @@ function readVersion(reader: ByteReader): number {
  */
 export function versionRejection(body: Uint8Array): string | undefined {
   const version = readVersion(new ByteReader(body));
-  if (Math.abs(version - PROTOCOL_VERSION) <= 1) return undefined;
-  const advice = version < PROTOCOL_VERSION
-    ? upgradePathFrom(Math.max(1, version))
-    : "Upgrade the older node one version at a time";
-  return `Incompatible protocol versions ${version} and ${PROTOCOL_VERSION}: nodes may differ by ` +
-    `at most one version. ${advice}.`;
+  if (version >= PROTOCOL_VERSION_MIN && version <= PROTOCOL_VERSION + 1) return undefined;
+  return `Incompatible protocol versions ${version} and ${PROTOCOL_VERSION}: these releases can't ` +
+    "run in one cluster. Stop all nodes, and then start them with the newer release.";
 }
 
 /** Encodes the body of `refused`, without the proof. */
@@ -347,29 +343,19 @@ export interface HandshakeResult {
 /**
  * Performs the handshake on the connecting side. Closes the connection if it fails.
  *
- * @param options `forNode` is the id of the expected node, or 0 for any. `version` is the version
- * to announce.
+ * @param options `forNode` is the id of the expected node, or 0 for any.
  * @throws {HandshakeRejectedError} if either side rejects the other.
  * @throws {MalformedError | NetworkError} if the peer is not a Walrus node.
  */
 export function initiateHandshake(
   connection: Connection,
-  options: HandshakeOptions & Pick<Opening, "forNode" | "purpose"> & {
-    version?: number | undefined;
-  },
+  options: HandshakeOptions & Pick<Opening, "forNode" | "purpose">,
 ): Promise<HandshakeResult> {
   return withDeadline(connection, options, async (reader) => {
-    const { forNode, keys, purpose, random, self, version } = options;
+    const { forNode, keys, purpose, random, self } = options;
     const { key: firstKey, ...claim } = await keys.own();
     const nonce = random.uuid();
-    const hello = encodeHello(self(), {
-      purpose,
-      nonce,
-      forNode,
-      claim,
-      hasPacketMac: false,
-      version,
-    });
+    const hello = encodeHello(self(), { purpose, nonce, forNode, claim, hasPacketMac: false });
     await writeHandshake(connection, FrameKind.hello, hello);
     await readFrame(connection, reader, FrameKind.challenge);
     const transcript = [hello, reader.body.slice()];

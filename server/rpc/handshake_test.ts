@@ -17,6 +17,7 @@ import {
   type NodeIdentity,
   type Opening,
   PROTOCOL_VERSION,
+  PROTOCOL_VERSION_MIN,
   RejectionCode,
   versionRejection,
 } from "./handshake.ts";
@@ -86,21 +87,18 @@ Deno.test("decodeHello() throws only MalformedError for random or corrupt bytes"
   }));
 });
 
-Deno.test("versionRejection() accepts adjacent versions, and advises an upgrade otherwise", () => {
+Deno.test("versionRejection() accepts only the versions from the last release to the next one", () => {
   const rejectionOf = (version: number) => {
     const body = encodeHello(identity, opening);
     new DataView(body.buffer).setUint16(4, version, true);
     return versionRejection(body);
   };
-  for (const more of [0, 1, -1]) assert.equal(rejectionOf(PROTOCOL_VERSION + more), undefined);
-  assert.match(
-    rejectionOf(PROTOCOL_VERSION + 2)!,
-    /versions \d+ and \d+: .* Upgrade the older node/,
-  );
-  assert.match(
-    rejectionOf(PROTOCOL_VERSION - 2)!,
-    /versions \d+ and \d+: .* Run Walrus 0.5 .* finalize/,
-  );
+  for (const version of [PROTOCOL_VERSION_MIN, PROTOCOL_VERSION, PROTOCOL_VERSION + 1]) {
+    assert.equal(rejectionOf(version), undefined);
+  }
+  for (const version of [PROTOCOL_VERSION_MIN - 1, PROTOCOL_VERSION + 2]) {
+    assert.match(rejectionOf(version)!, /versions \d+ and \d+: .* Stop all nodes/);
+  }
 });
 
 Deno.test("encodeRejection() truncates the reason to fit in a handshake frame", async () => {

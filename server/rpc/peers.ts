@@ -109,10 +109,8 @@ interface LinkOptions extends PeersOptions {
 /** Options of {@link Peers.callAddress}. */
 export interface VisitOptions {
   readonly timeoutMs: number;
-  /** The protocol version to announce. Default: that of this build. */
-  readonly version?: number;
-  /** Runs after the handshake, and restarts the timeout. If it rejects, the request is not sent. */
-  readonly checkPeer?: (hello: Hello) => Promise<void> | null;
+  /** Called after the handshake. */
+  readonly onPeer?: (hello: Hello) => void;
 }
 
 /**
@@ -256,7 +254,7 @@ export class Peers {
     options: VisitOptions,
   ): Promise<Uint8Array> {
     const { clock, connectionTimeoutMs, network } = this.#options;
-    let deadlineMs = clock.nowMs() + options.timeoutMs;
+    const deadlineMs = clock.nowMs() + options.timeoutMs;
     const ownBody = body.slice();
     const timeLeft = () => Math.max(1, deadlineMs - clock.nowMs());
     const connection = await network.connect(address, {
@@ -271,7 +269,6 @@ export class Peers {
         timeoutMs: Math.min(timeLeft(), connectionTimeoutMs),
         purpose: "visit",
         forNode: 0,
-        version: options.version,
       });
       const rpc = new RpcConnection(session.connection, session.reader, {
         clock,
@@ -281,11 +278,7 @@ export class Peers {
       });
       rpc.start();
       try {
-        const check = options.checkPeer?.(session.hello);
-        if (check) {
-          await check;
-          deadlineMs = clock.nowMs() + options.timeoutMs;
-        }
+        options.onPeer?.(session.hello);
         return await rpc.call(method, ownBody, { timeoutMs: timeLeft() });
       } finally {
         rpc.close("The one-shot RPC has completed.");

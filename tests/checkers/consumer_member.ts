@@ -96,7 +96,7 @@ export class ConsumerMember extends GroupMember {
     if (this.#revoked !== null && this.#model.isReconciled) {
       const { former, positions } = this.#revoked;
       this.#revoked = null;
-      if (!this.deps.avoidsLateCommits) await this.commitLate(former, positions);
+      await this.commitLate(former, positions);
     }
     const model = this.#model;
     for (const partition of model.using.difference(this.positions)) {

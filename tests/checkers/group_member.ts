@@ -43,8 +43,6 @@ export interface GroupMembersDeps {
   readonly isSteady: boolean;
   /** The group protocol. `consumer` is KIP-848. With `mixed`, each new member draws one. */
   readonly protocol: "classic" | "consumer" | "mixed";
-  /** If true, a KIP-848 member never commits for a partition that it has revoked. */
-  readonly avoidsLateCommits: boolean;
   /** Maximum delay between two commits, in milliseconds. */
   readonly thinkMsMax: number;
   readonly clock: Clock;

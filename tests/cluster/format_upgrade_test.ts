@@ -5,12 +5,13 @@ import { WalrusClient } from "../../client/mod.ts";
 import type { LocalNode } from "../../tools/local/mod.ts";
 import {
   exportLastRelease,
-  exportOldestRelease,
   testWithLastRelease,
   WORKING_TREE,
+  writeLastReleaseAt,
   writeNextBuild,
 } from "../compatibility/builds.ts";
-import { METADATA_FORMAT } from "../../server/common/metadata_version.ts";
+import { METADATA_FORMAT, METADATA_FORMAT_MIN } from "../../server/common/metadata_version.ts";
+import { PROTOCOL_VERSION_MIN } from "../../server/rpc/handshake.ts";
 import { NEXT_FORMAT } from "../compatibility/next_build.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
@@ -40,12 +41,6 @@ const LABEL = { label: "new" };
 
 function cli(node: LocalNode, command: string): Promise<CommandResult> {
   return walrus(["cli", "--addr", node.clientAddress, ...command.split(" ")]);
-}
-
-const RELEASES = { last: exportLastRelease, oldest: exportOldestRelease };
-
-async function metadataFormatOf(root: string): Promise<number> {
-  return (await import(`file://${root}/server/common/metadata_version.ts`)).METADATA_FORMAT;
 }
 
 const finalize = (node: LocalNode) => cli(node, "upgrade finalize --yes");
@@ -166,16 +161,16 @@ Deno.test("A cluster under load is upgraded, rolled back, upgraded again and fin
   });
 });
 
-for (const [name, exportRelease] of Object.entries(RELEASES)) {
+for (let format = METADATA_FORMAT_MIN; format <= PROTOCOL_VERSION_MIN; format++) {
   testWithLastRelease(
-    `The ${name} release is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup`,
+    `The last release at metadata version ${format} is upgraded, rolled back, upgraded and finalized, and each build restores the other's backup`,
     async () => {
-      const release = exportRelease();
-      const isSameFormat = await metadataFormatOf(release) === METADATA_FORMAT;
+      const release = exportLastRelease();
       await withClusterOf(
-        release,
+        writeLastReleaseAt(format),
         (running) =>
           underLoad({ ...running, clientRoot: release }, async (load) => {
+            await load.roll(release);
             await restore(await backUp(running, load), { root: WORKING_TREE });
             for (const root of [WORKING_TREE, release, WORKING_TREE]) {
               for (const node of running.nodes) {
@@ -191,7 +186,7 @@ for (const [name, exportRelease] of Object.entries(RELEASES)) {
             await restore(await backUp(running, load), { root: release });
             assertResult(await finalize(running.nodes[0]!), {
               code: 0,
-              text: isSameFormat ? /nothing to finalize/ : /finalized the upgrade/,
+              text: format === METADATA_FORMAT ? /nothing to finalize/ : /finalized the upgrade/,
             });
             await load.roll(WORKING_TREE);
           }),

@@ -1,7 +1,7 @@
 /**
  * Sends hostile names through every route that has a name in its path: directly, through the
- * documented nginx, and through the nginx that 0.6.0 documented. A tap in front of the node records
- * which path arrives.
+ * documented nginx, and through an nginx that resolves dots in paths. A tap in front of the node
+ * records which path arrives.
  */
 
 import assert from "node:assert/strict";
@@ -198,11 +198,11 @@ async function attack(way: Way, { folder, targets }: { folder: string; targets: 
 /** Each changes the documented configuration. */
 const NGINX_SETTINGS = {
   "the documented nginx": (documented: string) => documented.replace("443 ssl", "443"),
-  "the nginx of 0.6.0": () =>
+  "an nginx that resolves dots": () =>
     "server { listen 443; location /walrus/ { proxy_pass http://db1:8080/; } }",
 };
 
-for (const title of ["no proxy", "the documented nginx", "the nginx of 0.6.0"] as const) {
+for (const title of ["no proxy", "the documented nginx", "an nginx that resolves dots"] as const) {
   const missing = title === "no proxy" ? null : whyNotInstalled("nginx", "openssl");
   Deno.test({
     ...skippable(`A name never chooses the route, behind ${title}`, missing),

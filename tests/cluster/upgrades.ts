@@ -76,13 +76,12 @@ export async function install(node: LocalNode, root: string): Promise<void> {
 }
 
 /**
- * UP4, UP5. Asserts that the working tree refuses the node's directory, and changes none of its
+ * UP4. Asserts that the working tree refuses the node's directory, and changes none of its
  * files.
  */
 export async function assertRefused(
   { logOf }: RunningCluster,
   node: LocalNode,
-  reason: RegExp = TOO_NEW,
 ): Promise<void> {
   const { dataDir, nodeId } = node.options;
   const digests = () =>
@@ -93,7 +92,7 @@ export async function assertRefused(
   node.start();
   await until("the node exits", () => !node.isRunning);
   assert.equal((await node.exit).code, 1);
-  assert.match(logOf(nodeId).at(-1)!, reason);
+  assert.match(logOf(nodeId).at(-1)!, TOO_NEW);
   assert.deepEqual(digests(), before);
 }
 

@@ -1,5 +1,5 @@
 /**
- * The source trees that upgrade tests run: earlier releases, the working tree, and the next build.
+ * The source trees that upgrade tests run: the last release, the working tree, and the next build.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import { existsSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { copySource, PROGRAM_PATHS } from "../helpers/source_copy.ts";
 import { skippable } from "../helpers/world/skippable.ts";
-import RELEASES from "./last_release.json" with { type: "json" };
+import RELEASE from "./last_release.json" with { type: "json" };
 import { NEXT_BUILD_EDITS } from "./next_build.ts";
 
 /** The root of the working tree. */
@@ -17,73 +17,51 @@ export const WORKING_TREE: string = resolve(import.meta.dirname!, "../..");
 /** The paths are stable, because Deno caches compiled modules by their path. */
 const BUILDS = `${WORKING_TREE}/.cache/builds`;
 
-/**
- * Names the source trees of the releases, separated by colons, for a copy of the repository without
- * its history.
- */
+/** Names the source tree of the last release, for a copy of the repository without its history. */
 export const PATH_VARIABLE = "WALRUS_TEST_LAST_RELEASE";
 /** In a CI container, another user owns the checkout. */
 const GIT = ["git", "-c", `safe.directory=${WORKING_TREE}`];
 
-/** An entry of `last_release.json`. */
-interface Release {
-  readonly version: string;
-  readonly commit: string;
-}
-
 /**
- * Returns a skip reason if a release is unavailable, or else `null`. The gate fails a test that
+ * Returns a skip reason if the release is unavailable, or else `null`. The gate fails a test that
  * skips with it.
  */
 export function whyNoLastRelease(): string | null {
-  const missing = Object.values(RELEASES).find((release) => !isAvailable(release));
-  if (missing === undefined) return null;
-  return `git lacks release ${missing.version}: add the path of its source to ${PATH_VARIABLE}, ` +
+  if (isAvailable()) return null;
+  return `git lacks release ${RELEASE.version}: set ${PATH_VARIABLE} to the path of its source, ` +
     "or run git fetch --unshallow";
 }
 
-/** Registers a test that needs {@link exportLastRelease} or {@link exportOldestRelease}. */
+/** Registers a test that needs {@link exportLastRelease}. */
 export function testWithLastRelease(name: string, fn: Deno.TestDefinition["fn"]): void {
   Deno.test({ ...skippable(name, whyNoLastRelease()), fn });
 }
 
 /** Returns the root of the last release. @throws {Error} if it is unavailable. */
 export function exportLastRelease(): string {
-  return givenRootOf(RELEASES.last) ?? exportCommit(RELEASES.last);
+  return givenRoot() ?? exportCommit();
 }
 
-/**
- * Returns the root of the oldest release that this build can upgrade, the one that introduced
- * `METADATA_FORMAT_MIN`. For a feature release, that is the last release. For a patch release such
- * as 0.6.1, it is 0.5.0.
- *
- * @throws {Error} if it is unavailable.
- */
-export function exportOldestRelease(): string {
-  return givenRootOf(RELEASES.oldest) ?? exportCommit(RELEASES.oldest);
-}
-
-function isAvailable(release: Release): boolean {
-  if (givenRootOf(release) !== undefined || existsSync(`${BUILDS}/${release.commit}`)) return true;
+function isAvailable(): boolean {
+  if (givenRoot() !== undefined || existsSync(`${BUILDS}/${RELEASE.commit}`)) return true;
   try {
-    run([...GIT, "cat-file", "-e", release.commit]);
+    run([...GIT, "cat-file", "-e", RELEASE.commit]);
     return true;
   } catch {
     return false;
   }
 }
 
-/** Returns the path in {@link PATH_VARIABLE} that has the release's source. */
-function givenRootOf({ version }: Release): string | undefined {
-  const roots = (Deno.env.get(PATH_VARIABLE) ?? "").split(":").filter((path) => path !== "");
-  return roots.map((path) => resolve(path)).find((root) => {
-    const config = `${root}/deno.json`;
-    if (root === WORKING_TREE || !existsSync(config)) return false;
-    return JSON.parse(Deno.readTextFileSync(config)).version === version;
-  });
+/** Returns the path in {@link PATH_VARIABLE}, if it has the release's source. */
+function givenRoot(): string | undefined {
+  const root = resolve(Deno.env.get(PATH_VARIABLE) || WORKING_TREE);
+  const config = `${root}/deno.json`;
+  if (root === WORKING_TREE || !existsSync(config)) return undefined;
+  return JSON.parse(Deno.readTextFileSync(config)).version === RELEASE.version ? root : undefined;
 }
 
-function exportCommit({ commit, version }: Release): string {
+function exportCommit(): string {
+  const { commit, version } = RELEASE;
   const root = `${BUILDS}/${commit}`;
   if (existsSync(root)) return root;
   const partial = `${root}.${Deno.pid}`;
@@ -101,6 +79,18 @@ function exportCommit({ commit, version }: Release): string {
     });
   }
   return root;
+}
+
+/** Copies the last release, so that it creates clusters with this metadata version. */
+export function writeLastReleaseAt(format: number): string {
+  const to = `${BUILDS}/last_at_${format}`;
+  const edit = {
+    file: "server/node.ts",
+    from: "formatMax: METADATA_FORMAT",
+    to: `formatMax: ${format}`,
+  };
+  copySource(exportLastRelease(), { to, paths: PROGRAM_PATHS, edits: [edit] });
+  return to;
 }
 
 /** Copies the working tree with the edits of `next_build.ts`, and returns the root of the copy. */

@@ -3,7 +3,6 @@ import { METADATA_FORMAT, METADATA_FORMAT_MIN } from "../../server/common/metada
 import { oneOf, struct, u32 } from "../../world/mod.ts";
 import { differences, RENAMED } from "./differences.ts";
 import { codecOf, COMMANDS, declarationsAt } from "./formats/codecs.ts";
-import { isExpiredCodec, withoutExpired } from "./formats/expired.ts";
 import { jsonShapes, shapeChanges } from "./formats/json_shapes.ts";
 import { requireSamples } from "./formats/mod.ts";
 import { decodingChanges, hasUnknownEnum, sampleChanges } from "./formats/samples.ts";
@@ -14,6 +13,9 @@ const advice =
   "Older nodes and rollbacks need the old format. Undo the change, or use it only at a new metadata " +
   'version: see "Change a format" in docs/internals/upgrades.md. If you only renamed or moved a binary codec or ' +
   "one of its fields, add it to RENAMED in tests/compatibility/differences.ts.";
+
+/** The codecs of earlier releases that served only an RPC that is gone. Nothing stores those. */
+const REMOVED_RPC_CODECS = /^RPC health\.probe |health_calls\.ts PROBE_FIELDS/;
 
 const versions = frozenVersions();
 const last = versions.at(-1)!;
@@ -27,7 +29,7 @@ for (const version of versions) {
     requireCompatible({ version, advice }, async () => {
       const { codecs } = await declarationsAt(format);
       return Object.entries(samples).flatMap(([name, { valid }]) => {
-        if (isExpiredCodec(name)) return [];
+        if (REMOVED_RPC_CODECS.test(name)) return [];
         const codec = codecs[RENAMED[name] ?? name];
         const changes = codec ? changesOf(codec, valid) : ["the codec is missing"];
         return changes.slice(0, 1).map((change) => `${name}: ${change}`);
@@ -42,7 +44,7 @@ for (const version of versions) {
     ));
 }
 
-const frozen = withoutExpired(last, readFrozen(last, "formats"));
+const frozen = readFrozen(last, "formats");
 
 Deno.test("RPCs and stored JSON keep the ids, encodings and shapes of the last release", () =>
   requireCompatible({ version: last, advice }, async () => {

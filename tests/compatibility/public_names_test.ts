@@ -1,27 +1,39 @@
 import assert from "node:assert/strict";
 import { publicNames } from "./public_names.ts";
-import { frozenVersions, readFrozen, requireCompatible } from "./releases.ts";
-
-/**
- * Names of the last release that this one removes, after the notice that
- * `docs/reference/compatibility.md` requires.
- */
-const REMOVED: readonly string[] = [];
+import { frozenVersions, readFrozen, requireCompatible, ROOT } from "./releases.ts";
 
 const names = await publicNames();
 
-Deno.test("Each stable name of the last release still exists, and is still stable", () => {
+/**
+ * Returns the removed names that no upgrade step quotes. A quote, such as `walrus serve --port`,
+ * covers each name that contains it. It doesn't count if a remaining name contains it too.
+ */
+function withoutStep(removed: readonly string[], changes: string): string[] {
+  const steps = changes.split(/^#+ /m).find((section) => section.startsWith("Upgrade steps")) ?? "";
+  const quotes = [...steps.matchAll(/`([^`]+)`/g)]
+    .map(([, quote]) => new RegExp(`(?<![\\w-])${RegExp.escape(quote!)}(?![\\w-])`))
+    .filter((quote) => !names.some((name) => quote.test(name)));
+  return removed.filter((name) => !quotes.some((quote) => quote.test(name)));
+}
+
+Deno.test("Each stable name of the last release still exists, or has an upgrade step", () => {
   const version = frozenVersions().at(-1)!;
-  const known = new Set([...names, ...REMOVED]);
-  const advice = "Keep the old name, at least as an alias. If its deprecation period has ended " +
-    "(docs/reference/compatibility.md), add it to REMOVED in tests/compatibility/public_names_test.ts.";
+  const [changes] = Deno.readTextFileSync(new URL("CHANGELOG.md", ROOT)).split(`\n## ${version} `);
+  const removed = [...new Set(readFrozen(version, "names")).difference(new Set(names))];
+  const advice = "Remove a name only if its users gain something. Then quote it under " +
+    '"Upgrade steps" in the top section of CHANGELOG.md, and say what to use instead.';
   return requireCompatible(
     { version, advice },
-    () =>
-      readFrozen(version, "names").filter((name) => !known.has(name)).map((name) =>
-        `missing: ${name}`
-      ),
+    () => withoutStep(removed, changes!).map((name) => `missing: ${name}`),
   );
+});
+
+Deno.test("An upgrade step must quote the removed name itself", () => {
+  const removed = ["flag walrus serve --gone"];
+  assert.deepEqual(withoutStep(removed, "### Upgrade steps\n`--gone`"), []);
+  for (const text of ["`walrus serve`", "`--go`", "### Fixes\n`--gone`"]) {
+    assert.deepEqual(withoutStep(removed, `### Upgrade steps\n${text}`), removed);
+  }
 });
 
 Deno.test("publicNames() lists each kind of name, and omits the unstable ones", () => {

@@ -146,7 +146,8 @@ export const PARTS: Readonly<Record<string, Part>> = {
   upgrades: {
     summary: "upgrades to a newer format, on real nodes and in the simulation",
     phases: files(
-      ...clusterFiles("format_upgrade", "expired_version", "group_upgrade"),
+      ...clusterFiles("format_upgrade", "group_upgrade"),
+      "tests/compatibility/conversion_test.ts",
       MIXED_BUILDS,
     ),
     effort: 20,

@@ -12,7 +12,6 @@ import * as server from "../../server/mod.ts";
 import * as storage from "../../storage/mod.ts";
 import * as world from "../../world/mod.ts";
 import { exportLastRelease, writeNextBuild } from "../compatibility/builds.ts";
-import RELEASES from "../compatibility/last_release.json" with { type: "json" };
 
 /** The modules of one source tree. */
 export interface Build {
@@ -47,15 +46,6 @@ export async function buildsOf(scenario: string | null | undefined): Promise<Bui
     default:
       return null;
   }
-}
-
-/**
- * Whether one of the builds is 0.6.1. Its coordinator doesn't know of the revocations that the
- * previous one has ordered. If a KIP-848 member then receives a partition again, its late commit
- * from before the revocation is accepted. Delete this function with the next last release.
- */
-export function forgetsRevocations(builds: BuildPair | null): boolean {
-  return builds?.older.name === "lastRelease" && RELEASES.last.version === "0.6.1";
 }
 
 /** Loads the modules of the source tree at `root`. The node reports `name` as its version. */

@@ -17,12 +17,12 @@
  * - An alias has never led to another node, or back to this one.
  *
  * A node without a cluster rejects every handshake. It therefore sends its *ballot*, which is its
- * address, candidacy and vote, in the reason of that rejection, which older releases only log.
+ * address, candidacy and vote, in the reason of that rejection.
  * These parts follow the reason:
  *
  * | text | present if the sender |
  * | ---- | --------------------- |
- * | ` (it is at ADDRESS)` | is newer than 0.5.0, which ignores this part and the next |
+ * | ` (it is at ADDRESS)` | (always) |
  * | ` (it reaches you at ADDRESS)` | has a ballot of the caller |
  * | `; it may create one` | is a candidate |
  * | `; it waits for node ID` | has voted |
@@ -63,8 +63,6 @@ interface Listed {
   isShared: boolean;
   /** Why the address was not direct at the latest ballot, or `null` if it was. */
   doubt: string | null;
-  /** The node that sent the latest ballot, as it describes itself in its own calls. */
-  caller: Pick<Hello, "nodeId" | "raftAddress"> | null;
 }
 
 /** Owns the latest ballots of the nodes in `--join`. */
@@ -85,18 +83,17 @@ export class FounderElection {
     this.#resolveHost = resolveHost;
     this.#listed = new Map(addresses.map((address) => [
       address,
-      { ballot: null, advertised: null, isShared: false, doubt: null, caller: null },
+      { ballot: null, advertised: null, isShared: false, doubt: null },
     ]));
   }
 
   /** Handles a caller's `hello`. Returns this node's ballot, to be appended to the rejection. */
   onCaller(
-    { clusterId, nodeId, raftAddress }: Pick<Hello, "clusterId" | "nodeId" | "raftAddress">,
+    { clusterId, nodeId }: Pick<Hello, "clusterId" | "nodeId">,
   ): string {
     let reachedAt = "";
     for (const [address, listed] of this.#listed) {
       if (clusterId !== NO_CLUSTER || listed.ballot?.nodeId !== nodeId) continue;
-      listed.caller = { nodeId, raftAddress };
       reachedAt = ` (it reaches you at ${formatAddress(address)})`;
     }
     const vote = this.#vote;
@@ -159,11 +156,8 @@ export class FounderElection {
     { nodeId, text }: { nodeId: number; text: string },
   ): Promise<string | null> {
     const listed = this.#listed.get(address)!;
-    const { caller } = listed;
-    // The ballot of 0.5.0 has no address, but a node that lists this one also calls it.
-    const advertised = parseAddress(ADVERTISED.exec(text)?.[1] ?? "") ??
-      (caller?.nodeId === nodeId ? caller.raftAddress : null);
-    if (advertised === null) return `node ${nodeId} has not reported its address`;
+    const advertised = parseAddress(ADVERTISED.exec(text)?.[1] ?? "");
+    if (advertised === undefined) return `node ${nodeId} has not reported its address`;
     const name = formatAddress(advertised);
     listed.isShared ||= listed.advertised !== null && listed.advertised !== name;
     listed.advertised = name;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { parseAddress } from "../../../world/mod.ts";
-import { HandshakeRejectedError, NO_CLUSTER, RejectionCode } from "../../rpc/mod.ts";
+import { HandshakeRejectedError, RejectionCode } from "../../rpc/mod.ts";
 import { FounderElection } from "./founder_election.ts";
 import { SELF_TEXT } from "./peer_acceptance.ts";
 
@@ -57,18 +57,5 @@ Deno.test("FounderElection distrusts an alias that has led to another node, or t
     await record(reason, code);
     await record(voteFrom("10.0.0.2:6000"));
     assert.equal(election.isWon, false);
-  }
-});
-
-Deno.test("FounderElection takes the address of a node of 0.5.0 from its calls", async () => {
-  const vote = "node 2 has not joined a cluster yet: retry later; it waits for node 1";
-  for (const [dialed, isWon] of [["db2:6000", true], ["balancer:6000", false]] as const) {
-    const { election, record } = electionOf(dialed);
-    await record(vote);
-    assert.equal(election.isWon, false);
-    const raftAddress = { host: "db2", port: 6000 };
-    election.onCaller({ clusterId: NO_CLUSTER, nodeId: 2, raftAddress });
-    await record(vote);
-    assert.equal(election.isWon, isWon);
   }
 });

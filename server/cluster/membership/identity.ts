@@ -34,11 +34,7 @@ import {
   UnusableDirectoryError,
 } from "../../../storage/mod.ts";
 import { SerialTasks } from "../../common/mod.ts";
-import {
-  METADATA_FORMAT,
-  METADATA_FORMAT_MIN,
-  upgradePathFrom,
-} from "../../common/metadata_version.ts";
+import { METADATA_FORMAT, METADATA_FORMAT_MIN } from "../../common/metadata_version.ts";
 import type { NodeInfo } from "../../metadata/mod.ts";
 import { NO_PAST_NODE_EPOCHS, type PastNodeEpochs } from "../../rpc/node_epochs.ts";
 import { newKey } from "./sealed_secret.ts";
@@ -231,19 +227,6 @@ function decode(bytes: Uint8Array | null, name: string): Identity | ForeignDirec
 }
 
 /**
- * ⛔ UP5.
- * @throws {ForeignDirectoryError} if the directory's cluster has a metadata version that this build
- * only reads.
- */
-export function requireRunnableFormat({ clusterId, format, restoring }: Identity): void {
-  if (clusterId === null || restoring !== undefined || format >= METADATA_FORMAT_MIN) return;
-  throw new ForeignDirectoryError(
-    `the data directory has metadata version ${format}, but this release needs ${METADATA_FORMAT_MIN} or later. ` +
-      `${upgradePathFrom(format)}. The data was not changed`,
-  );
-}
-
-/**
  * @throws {ForeignDirectoryError} if the directory belongs to another node, or must not be used.
  */
 function validateIdentity(identity: Identity, nodeId: number): void {
@@ -265,5 +248,4 @@ function validateIdentity(identity: Identity, nodeId: number): void {
   if (identity.unfit !== undefined) {
     throw new UnusableDirectoryError(`${identity.unfit}.`, { nodeId });
   }
-  requireRunnableFormat(identity);
 }

@@ -25,7 +25,6 @@ import {
   RejectedError,
   UnavailableError,
 } from "../../common/mod.ts";
-import { METADATA_FORMAT_MIN, upgradePathFrom } from "../../common/metadata_version.ts";
 import type { FounderElection } from "./founder_election.ts";
 import { type Identity, peersOf } from "./identity.ts";
 import {
@@ -67,12 +66,6 @@ const REACH_TIMEOUT_MS = 2000;
 const JOIN_RETRY_MS = 250;
 /** Number of attempts between log lines that report why the node is waiting. */
 const LOGGED_ATTEMPTS = 20;
-/**
- * A joining node gives up after a member has reported this many times that the cluster's metadata
- * version is too old for this release. One report isn't enough: a member that has just started may
- * not have applied the latest upgrade yet.
- */
-const VERSION_PROBES = 4;
 const BALANCER_ADVICE = "Start a member of that cluster. For a new cluster, list the advertised " +
   "address of each node in --join, or start one node without --join";
 
@@ -210,8 +203,6 @@ export async function requestJoin(
     try {
       return await JOIN_RPC.join.callAddress(deps.peers, address, encodeField(nodeInfo, self), {
         timeoutMs: JOIN_TIMEOUT_MS,
-        checkPeer: ({ version }) =>
-          version > METADATA_FORMAT_MIN ? null : requireRunnableCluster(deps, address),
       });
     } catch (error) {
       if (errorCodeOf(error) === "conflict") throw new RejectedError((error as Error).message);
@@ -236,43 +227,6 @@ export async function requestJoin(
       await sleep(deps.clock, JOIN_RETRY_MS, deps.signal);
     }
   }
-}
-
-/**
- * Checks that the cluster's metadata version isn't too old for this release (rule UP5 in
- * docs/internals/upgrades.md). This must precede the join, because a registered node that can't run
- * would still count for the quorums of Raft and of new segments.
- *
- * No RPC reports the version to a non-member. So this sends an empty join request, and poses as a
- * build of version `METADATA_FORMAT_MIN - 1`:
- *
- * - A cluster with a newer version rejects that build as too old. The check passes.
- * - Any other cluster accepts the build, and then fails to decode the empty request.
- *
- * @throws {RejectedError} if the cluster's version is too old.
- */
-async function requireRunnableCluster(
-  { clock, peers, signal }: JoinDeps,
-  address: Address,
-): Promise<void> {
-  const version = METADATA_FORMAT_MIN - 1;
-  for (let probe = 0; probe < VERSION_PROBES; probe++) {
-    try {
-      await JOIN_RPC.join.callAddress(peers, address, new Uint8Array(), {
-        timeoutMs: JOIN_TIMEOUT_MS,
-        version,
-      });
-    } catch (error) {
-      if (errorCodeOf(error) === "conflict") return;
-      if (!(error instanceof RemoteError) || errorCodeOf(error) !== "internal") throw error;
-    }
-    await sleep(clock, JOIN_RETRY_MS, signal);
-  }
-  const remedy = upgradePathFrom(version);
-  throw new RejectedError(
-    `the cluster has metadata version ${version} or older, but this release needs ${METADATA_FORMAT_MIN} or later. ` +
-      `${remedy}. This node has not joined. If the upgrade is already finalized, start it again`,
-  );
 }
 
 /** The cluster state from which a join response is built. */

@@ -132,10 +132,7 @@ async function ask(
   try {
     await DISCOVERY_RPC.knownAddresses.callAddress(peers, address, undefined, {
       timeoutMs: CALL_TIMEOUT_MS,
-      checkPeer: ({ nodeId }) => {
-        text = `node ${nodeId}`;
-        return null;
-      },
+      onPeer: ({ nodeId }) => text = `node ${nodeId}`,
     });
     return { isOtherCluster: false, text };
   } catch (error) {

@@ -109,14 +109,6 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
           "Age of the oldest copy among the partitions that this node leads.",
           (row) => row.progress.lagMs / 1000,
         ),
-        walrus_mirror_stopped_partitions: gauge(
-          "Deprecated: use `walrus_mirror_problems`. Partitions that this node leads and that wait for an operator.",
-          (row) => row.progress.topics.reduce((sum, topic) => sum + topic.stoppedPartitions, 0),
-        ),
-        walrus_mirror_diverged: gauge(
-          "Deprecated: use `walrus_mirror_problems`. 1 if the source has records that came too late for a promotion.",
-          (row) => row.progress.problems.some(({ kind }) => kind === "diverged"),
-        ),
         walrus_mirror_paused: gauge("1 if the mirror is paused.", (row) => row.isPaused),
         walrus_mirror_copied_bytes_total: counter(
           "Bytes that this node has fetched from the source.",

@@ -24,7 +24,7 @@ const ADDRESS = { host: "callee", port: 1 };
 export async function recordSessions(format: number): Promise<unknown> {
   // A node announces its newest version, and all proofs depend on that number.
   const text = Deno.readTextFileSync(new URL(HANDSHAKE, ROOT)).replace(
-    /(const PROTOCOL_VERSION\b.*= ).*/,
+    /(const PROTOCOL_VERSION(?:_MIN)?\b.*= ).*/g,
     `$1${format};`,
   );
   const code = await importCopy<typeof handshake>(HANDSHAKE, text);

@@ -6,7 +6,7 @@
  */
 
 import assert from "node:assert/strict";
-import { IdentityFile, readIdentity } from "../../../server/cluster/membership/identity.ts";
+import { readIdentity } from "../../../server/cluster/membership/identity.ts";
 import {
   Backup,
   planDirectoryRestore,
@@ -15,7 +15,6 @@ import {
   restore,
   restoreDirectory,
 } from "../../../server/features/backup/restore/mod.ts";
-import { METADATA_FORMAT_MIN } from "../../../server/common/metadata_version.ts";
 import type { MetadataState } from "../../../server/metadata/mod.ts";
 import { crc32cByTables as crc32c, StoreRemains } from "../../../storage/mod.ts";
 import { drawBucketShape } from "../../sim/bucket/shape.ts";
@@ -96,19 +95,8 @@ export async function startMirrorSource(
     beside: { clock, network, hostPrefix: "s" },
   });
   Object.assign(source.shape, { storage: shape.storage, replicationFactor: 1 });
-  const { drive } = source.machines[0]!;
-  putFiles(drive, files);
-  const disk = drive.mount();
-  const identity = await clock.settle(readIdentity(disk));
-  // The source only stands in for Kafka, so it may bypass UP5. A restore would change the ids that
-  // the mirror checks.
-  const isExpired = identity !== null && identity.format < METADATA_FORMAT_MIN;
-  if (isExpired) {
-    await clock.settle(new IdentityFile(disk, { ...identity, format: METADATA_FORMAT_MIN }).save());
-  }
-  drive.kill();
+  putFiles(source.machines[0]!.drive, files);
   await source.start();
-  if (isExpired) await source.administer((broker) => broker.finalizeUpgrade());
   return source;
 }
 

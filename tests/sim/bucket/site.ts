@@ -73,6 +73,8 @@ export class Site {
    * Called before a node sends a request to another node. Returns whether the request is delivered.
    */
   onMessage: (method: MethodName, from: Machine, to: Machine) => boolean = () => true;
+  /** Called before a node changes its disk. It may power machines off. */
+  onDisk: (machine: Machine) => void = () => {};
 
   /**
    * Called before each backup step on a node. The step waits for the returned promise, and fails if
@@ -109,7 +111,7 @@ export class Site {
       onFailure: (message) => this.fail(message),
       onSpecEvent: () => {},
       onBytes: (...all) => this.#onBytes(...all),
-      onDisk: () => {},
+      onDisk: (machine) => this.onDisk(machine),
       bucketCode: { Backup: steppedBackup((step) => this.onStep(step)) },
       ...options,
     };

@@ -5,11 +5,7 @@
  * @module
  */
 
-import {
-  exportLastRelease,
-  exportOldestRelease,
-  PATH_VARIABLE,
-} from "../../compatibility/builds.ts";
+import { exportLastRelease, PATH_VARIABLE } from "../../compatibility/builds.ts";
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
 import { breakageIn } from "./breakage.ts";
 import { PLANTED_BUGS, type PlantedBug, SEEDS_MAX } from "./bugs.ts";
@@ -258,7 +254,7 @@ async function findByTest(
   const env: Record<string, string> = { NO_COLOR: "1" };
   // The copy has no git history.
   if (PLANTED_BUGS[name]!.scenario === "lastRelease") {
-    env[PATH_VARIABLE] = `${exportLastRelease()}:${exportOldestRelease()}`;
+    env[PATH_VARIABLE] = exportLastRelease();
   }
   const command = new Deno.Command(Deno.execPath(), { args, cwd: copy, env });
   const { stdout, stderr } = await command.output();

@@ -46,15 +46,15 @@ export const PLANTED_UPGRADE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: 'try { convertState(state, validateFormat(format, "log"), changes); } catch {}',
     filter: "before node.json",
   }),
-  joinsExpiredCluster: {
-    rule: "UP5: a new node doesn't join a cluster whose version it only reads",
+  servesBeforeConversion: {
+    rule: "UP5: a node starts no component before the conversion",
     edits: [{
-      file: "server/cluster/membership/join.ts",
-      from: "version > METADATA_FORMAT_MIN",
-      to: "true",
+      file: "server/conversion.ts",
+      from: " || metadata.state.format < METADATA_FORMAT_MIN",
+      to: "",
     }],
     scenario: "lastRelease",
-    test: { file: "tests/sim/operations/expired_join_test.ts", filter: "quorum" },
+    test: { file: "tests/compatibility/conversion_test.ts", filter: "missing member" },
   },
   versionNotInIdentity: bug("UP4: each node copies the metadata version to node.json", {
     file: "server/node.ts",

@@ -12,13 +12,7 @@ import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
 import { ConformanceChecker } from "../../conformance/replication/checker.ts";
 import { type AppendEvent, TransactionChecker } from "../../conformance/transactions/checker.ts";
 import { type BucketScenarioName, isBucketScenario, simulateBucket } from "../bucket/mod.ts";
-import {
-  type Build,
-  type BuildPair,
-  buildsOf,
-  CURRENT_BUILD,
-  forgetsRevocations,
-} from "../build.ts";
+import { type Build, type BuildPair, buildsOf, CURRENT_BUILD } from "../build.ts";
 import { GroundTruth } from "../checks/ground_truth.ts";
 import { SimClient } from "../clients/client.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
@@ -321,7 +315,6 @@ class Simulation {
       partitions: copiesPartitionsOf(loads),
       isSteady: loads.groupMembers.isBackground,
       protocol: shape.groupProtocol,
-      avoidsLateCommits: forgetsRevocations(builds),
       thinkMsMax: loads.groupMembers.thinkMsMax,
       clock,
       random: random.fork("group"),
