@@ -124,6 +124,13 @@ for (const version of frozenVersions()) {
       await site.until("the start ends", () => site.machines.every((m) => m.state !== "starting"));
       if (step <= crashStep) return site.end();
       await site.start();
+      // A node with a torn write may mark a segment as uncertain that a peer has just opened. It
+      // stays so until it is sealed. A write would do that, but a restart keeps the contents.
+      await site.wait(2000);
+      if (site.machines.some(({ isCertain }) => !isCertain)) {
+        site.end();
+        await site.start();
+      }
       assert.deepEqual(await checkContents(site, frozen, "opened"), [], `step ${crashStep}`);
     }
   });

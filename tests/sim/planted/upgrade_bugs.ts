@@ -46,15 +46,15 @@ export const PLANTED_UPGRADE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: 'try { convertState(state, validateFormat(format, "log"), changes); } catch {}',
     filter: "before node.json",
   }),
-  servesBeforeConversion: {
-    rule: "UP5: a node starts no component before the conversion",
+  conversionRevokesRights: {
+    rule: "UP5: the conversion at startup changes nobody's access rights",
     edits: [{
-      file: "server/conversion.ts",
-      from: " || metadata.state.format < METADATA_FORMAT_MIN",
+      file: "server/metadata/versions.ts",
+      from: "retainPublicAcls(state.users, changes);",
       to: "",
     }],
     scenario: "lastRelease",
-    test: { file: "tests/compatibility/conversion_test.ts", filter: "missing member" },
+    test: { file: "tests/compatibility/conversion_test.ts", filter: "a start raises" },
   },
   versionNotInIdentity: bug("UP4: each node copies the metadata version to node.json", {
     file: "server/node.ts",

@@ -75,8 +75,7 @@ export interface CommitMetadata {
    * Whether the client has committed -2 ({@link EARLIEST_COMMIT}), which means the start of the
    * log. Only Kafka clients get -2 back. All other readers get the current log start offset.
    *
-   * The record's offset field holds the log start offset at the time of the commit. So a node of
-   * version 0.5.0, which ignores this flag, still rewinds the group.
+   * The record's offset field holds the log start offset at the time of the commit.
    */
   readonly isEarliest?: true;
 }
