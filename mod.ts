@@ -10,7 +10,8 @@
  *
  * await using walrus = await Walrus.open({ dataDir: await Deno.makeTempDir() });
  * await walrus.appendForTopic("greetings", "hello");
- * console.log(new TextDecoder().decode((await walrus.readNext("greetings"))!));
+ * console.log(new TextDecoder().decode((await walrus.readNext("greetings", { checkpoint: true
+ * }))!));
  * ```
  *
  * @module

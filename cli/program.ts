@@ -136,7 +136,7 @@ async function loadServeCommand(
   { build = null, loadConsole = buildConsole, onExitCode, worker = workerInSource }: ProgramDeps,
 ): Promise<Command> {
   const { makeServeCommand, planServe } = await import("./serve/mod.ts");
-  return makeServeCommand().action(async (flags: ServeFlags, command: Command) => {
+  return makeServeCommand().action(async (flags: ServeFlags) => {
     const plan = planServe({ machine: Deno.hostname(), ...flags }, (name) => Deno.env.get(name));
     // Install the signal handlers first, because a signal may arrive while the server modules load.
     const { ProcessSignals } = await import("./process/process_signals.ts");
@@ -145,10 +145,6 @@ async function loadServeCommand(
       import("./serve/serve.ts"),
       build?.commit ?? commitOfSource(),
     ]);
-    if (!flags.dev && command.getOptionValueSource("dataDir") !== "cli") {
-      const { validateImageDataDir } = await import("./common/image_volume.ts");
-      validateImageDataDir(flags.dataDir);
-    }
     plan.config.commit = commit;
     const installed = build?.form === "npm" ? "npx --no walrus" : "walrus";
     const program = build === null ? taskCommand() : installed;
@@ -290,7 +286,7 @@ Exit codes: 0 success, 1 some data is unreadable, 3 no data found.
 
 Examples:
   walrus dump logs --data-dir ./data/1
-  walrus dump logs --data-dir ./data/1 --null | walrus cli --addr db4:8080 put logs --null -
+  walrus dump logs --data-dir ./data/1 --json | walrus cli --addr db4:8080 put logs --json -
   walrus dump logs --bucket s3://backups/prod --at 2h`;
 
 const VERIFY_HELP = `
@@ -328,7 +324,7 @@ Examples:
 
 function reportError(error: unknown, output: Output): number {
   // The reader of our output has exited (`walrus cli get t --all | head`).
-  if (error instanceof Deno.errors.BrokenPipe) return EXIT.failure;
+  if (error instanceof Deno.errors.BrokenPipe) return EXIT.brokenPipe;
   // The parser has already printed its own errors.
   if (!(error instanceof CommanderError)) {
     const withStack = Deno.env.get("WALRUS_LOG_LEVEL") === "debug";

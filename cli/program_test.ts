@@ -314,11 +314,11 @@ testCli("walrus cli groups shows lag, resets offsets and deletes groups", async 
     (await cli("groups")).out,
     /^group +state +members +partitions +lag +age +topics\nbilling +empty +0 +1 +2 +[\d.]+ m?s +t\n$/,
   );
-  const { error, out } = await cli("groups", "billing");
+  const { error, out } = await cli("groups", "describe", "billing");
   match(out, /lag +age +last commit +member\nt\/0 +- +0 +0 +- .*\nt\/1 +1 +3 +2 +[\d.]+ m?s /);
   match(error, /The group has no members/);
   strictEqual(JSON.parse((await cli("groups", "--json")).out).groups[0].name, "billing");
-  match((await cli("groups", "nobody")).error, /group nobody not found/);
+  match((await cli("groups", "describe", "nobody")).error, /group nobody not found/);
   const reset = ["groups", "reset", "billing", "t/1", "--to"];
   strictEqual(
     (await cli(...reset, "2")).out,
@@ -361,7 +361,7 @@ testCli("walrus cli put appends a file as lines, records, or one message", async
   try {
     await cli("register", "t");
     await Deno.writeTextFile(file, "one\ntwo\0three\n");
-    strictEqual((await cli("put", "t", "--file", file)).out, "OK 2\n");
+    strictEqual((await cli("put", "t", "--file", file, "--delimiter", "\\n")).out, "OK 2\n");
     strictEqual((await cli("put", "t", "-f", file, "-0")).out, "OK 2\n");
     strictEqual((await cli("put", "t", "-f", file, "--whole")).out, "OK partition 0, offset 4\n");
     strictEqual((await cli("put", "t", "--", "--file")).out, "OK partition 0, offset 5\n");
@@ -400,7 +400,12 @@ testCli("walrus cli writes and prints keys, headers and partitions", async (cli)
   const file = await Deno.makeTempFile();
   try {
     await Deno.writeTextFile(file, out);
-    match((await cli("put", "copy", "--json", "--file", file)).out, /^OK 2\b/);
+    const { out: result } = await cli("put", "copy", "--json", "--repartition", "--file", file);
+    deepStrictEqual(JSON.parse(result), {
+      ok: true,
+      count: 2,
+      partitions: [{ partition: 0, count: 2 }],
+    });
   } finally {
     await Deno.remove(file);
   }
@@ -410,7 +415,10 @@ testCli("walrus cli writes and prints keys, headers and partitions", async (cli)
   const billing = ["tail", "t", "--group", "billing", "--from", "earliest", "--no-follow"];
   deepStrictEqual((await cli(...billing)).out.split("\n").sort(), ["", "v 1", "v 2"]);
   strictEqual((await cli(...billing)).error, "EMPTY\n");
-  match((await cli("groups", "billing")).out, /\nt\/0 .*\nt\/1 .*\nt\/2 +([12]) +\1 +0 /);
+  match(
+    (await cli("groups", "describe", "billing")).out,
+    /\nt\/0 .*\nt\/1 .*\nt\/2 +([12]) +\1 +0 /,
+  );
   strictEqual(JSON.parse((await cli("state", "t", "--json")).out).partitions.length, 3);
   strictEqual((await cli("state", "t/2")).code, 0);
   strictEqual((await cli("put", "t", "x", "--header", "wrong")).code, 2);
@@ -452,7 +460,10 @@ testCli("walrus cli tail reads from any offset and doesn't move the cursor", asy
   await cli("groups", "reset", "billing", "t", "--to", "2");
   strictEqual((await cli("tail", "t", ...billing)).out, "c\nd\n");
   // A new group that starts at the end misses no message between two runs.
-  strictEqual((await cli("tail", "t", "--group", "nightly", "--no-follow")).code, 3);
+  strictEqual(
+    (await cli("tail", "t", "--group", "nightly", "--no-follow", "--from", "latest")).code,
+    3,
+  );
   await cli("put", "t", "e");
   strictEqual((await cli("tail", "t", "--group", "nightly", "--no-follow")).out, "e\n");
   strictEqual((await cli("tail", "nobody")).code, 1);
@@ -468,18 +479,18 @@ testCli(
     await cli(...billing, "--from", "earliest", "-n", "1");
     await cli("topics", "trim", "t", "3");
     deepStrictEqual(await cli(...billing), {
-      code: 0,
+      code: 1,
       out: '{"partition":0,"offset":3,"text":"d"}\n',
       error: "Skipped 2 messages (offsets 1 to 2): deleted before they were read.\n",
     });
     deepStrictEqual(await cli(...billing), { code: 3, out: "", error: "EMPTY\n" });
     const from = await cli("tail", "t", "--from", "2", "--no-follow");
-    deepStrictEqual([from.code, from.out], [0, "d\n"]);
+    deepStrictEqual([from.code, from.out], [1, "d\n"]);
     match(from.error, /^Skipped 1 message \(offset 2\)/);
     // Trimmed messages are also reported if no message remains, but only once.
     await cli("put", "t", "e");
     await cli("topics", "trim", "t", "5");
-    match((await cli(...billing)).error, /^Skipped 1 message \(offset 4\).*\nEMPTY\n$/);
+    match((await cli(...billing)).error, /^Skipped 1 message \(offset 4\).*\n$/);
     deepStrictEqual(await cli(...billing), { code: 3, out: "", error: "EMPTY\n" });
   },
 );
@@ -516,7 +527,7 @@ testCli("walrus cli creates, alters and describes a topic, and looks up its keys
 Deno.test("walrus cli tail starts at a time in each partition, and prints a template", async () => {
   await using node = await startTestNode();
   await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
-  await client.register("t", { partitions: 3 });
+  await client.createTopic("t", { partitions: 3 });
   const old = { value: "old", timestampMs: Date.UTC(2020, 0) };
   const timestampMs = Date.UTC(2022, 0);
   const recent = { value: "new", key: "k", headers: [{ name: "h", value: "1" }], timestampMs };
@@ -667,6 +678,6 @@ testCli("walrus cli accepts list and describe after each noun", async (cli) => {
     for (const word of ["list", "ls"]) deepStrictEqual(await keysOf(word), await keysOf(), noun);
   }
   strictEqual(JSON.parse((await cli("queues", "describe", "ls", "--json")).out).topic, "list");
-  strictEqual(JSON.parse((await cli("groups", "list", "list", "--json")).out).name, "list");
-  strictEqual(JSON.parse((await cli("queues", "list", "list", "ls", "--json")).out).name, "ls");
+  strictEqual(JSON.parse((await cli("groups", "describe", "list", "--json")).out).name, "list");
+  strictEqual(JSON.parse((await cli("queues", "describe", "list", "ls", "--json")).out).name, "ls");
 });

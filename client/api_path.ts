@@ -74,14 +74,6 @@ export function queryText(query: Query): string {
   return text === "" ? "" : `?${text}`;
 }
 
-/** Adds the remedy to the error with which a node of 0.6.0 rejects an encoded name. */
-export function explainEncodingError(detail: string): string {
-  return detail.startsWith("unknown query parameter encoding:")
-    ? "this node can't decode a name with special characters, such as a slash: " +
-      "upgrade all nodes to 0.6.1 or later"
-    : detail;
-}
-
 function base64UrlOf(name: string | Uint8Array): string {
   const bytes = typeof name === "string" ? new TextEncoder().encode(name) : name;
   return base64Of(bytes).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");

@@ -10,12 +10,17 @@ import { concatBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
 import { RequestTimeoutError, ServerError } from "./errors.ts";
 import { errorOfProblem, type HttpTransport, isRetriable, type Problem } from "./http_transport.ts";
+import { RecordWriter } from "../wire/record_writer.ts";
 
 /** Maximum number of requests in flight per queue. Each needs a connection. */
 const REQUESTS_MAX = 8;
 /** Limits of a request that combines batches. */
 const BATCHES_MAX = 256;
 const REQUEST_BYTES_MAX = 512 * 1024;
+
+/** Writers of at least this size are reused, because large garbage forces full collections. */
+const SPARE_BYTES_MIN = 64 * 1024;
+const SPARE_WRITERS_MAX = 16;
 
 /** Dependencies of a {@link BatchSender}. See `ClientOptions`. */
 export interface BatchSenderDeps {
@@ -24,7 +29,7 @@ export interface BatchSenderDeps {
   readonly timeoutMs: number;
 }
 
-/** One attempt to send a batch. A partition may have only one at a time. */
+/** One attempt to send a batch. */
 export interface BatchAttempt {
   readonly topic: string;
   readonly partition: number;
@@ -55,9 +60,25 @@ interface Queue {
 export class BatchSender {
   readonly #deps: BatchSenderDeps;
   readonly #queues: Map<string, Queue> = new Map();
+  readonly #spareWriters: RecordWriter[] = [];
 
   constructor(deps: BatchSenderDeps) {
     this.#deps = deps;
+  }
+
+  /** Returns an empty writer for a batch of about this size. */
+  newWriter(capacityBytes: number): RecordWriter {
+    const spare = capacityBytes < SPARE_BYTES_MIN ? undefined : this.#spareWriters.pop();
+    return spare ?? new RecordWriter(capacityBytes);
+  }
+
+  /** Takes back the writer of a batch that no request uses any longer. */
+  recycle(writer: RecordWriter): void {
+    const isUsual = writer.lengthBytes >= SPARE_BYTES_MIN &&
+      writer.lengthBytes <= REQUEST_BYTES_MAX;
+    if (!isUsual || this.#spareWriters.length === SPARE_WRITERS_MAX) return;
+    writer.clear();
+    this.#spareWriters.push(writer);
   }
 
   /** Resolves to the batch's base offset. Throws as `HttpTransport.send` does. */

@@ -13,7 +13,7 @@ import type { HttpOptions, HttpRequest, HttpTransport, SendOptions } from "./htt
 import { parseTopicPartition } from "./message.ts";
 import type { MessagePosition, OffsetRange } from "./message_types.ts";
 import { decodeBatches } from "./record_batch.ts";
-import { decodePollResponse, type PollResponse } from "./wire/poll_response.ts";
+import { decodePollResponse, type PollResponse } from "../wire/poll_response.ts";
 import type { ReceivedMessage } from "./received_message.ts";
 
 /** Options of `WalrusClient.fetch`. */

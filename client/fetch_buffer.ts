@@ -4,16 +4,16 @@
  * @module
  */
 
-import type { ReceivedMessage } from "./received_message.ts";
+import type { MessagePosition } from "./message_types.ts";
 import type { Position } from "./topic_poller.ts";
 
 /** A buffer of this size is full, whatever the batch size. */
 const BUFFER_BYTES_MAX = 64 * 1024 * 1024;
 
 /** The result of one poll for one partition. */
-export interface FetchedRange {
+export interface FetchedRange<M> {
   readonly position: Position;
-  readonly messages: readonly ReceivedMessage[];
+  readonly messages: readonly M[];
   /** The end of the range. Transaction markers and deleted messages leave gaps before it. */
   readonly nextOffset: number;
   readonly sizeBytes: number;
@@ -23,10 +23,10 @@ export interface FetchedRange {
 /**
  * Advances the positions as their messages are taken. Dropping a buffer therefore skips nothing.
  */
-export class FetchBuffer {
+export class FetchBuffer<M extends MessagePosition> {
   readonly #maxMessages: number;
   /** Oldest first. The first range always has a message left. */
-  readonly #ranges: FetchedRange[] = [];
+  readonly #ranges: FetchedRange<M>[] = [];
   /** The next message of the first range. */
   #index = 0;
   #count = 0;
@@ -49,7 +49,7 @@ export class FetchBuffer {
     return this.#ranges[0]?.receivedMs ?? Infinity;
   }
 
-  add(range: FetchedRange): void {
+  add(range: FetchedRange<M>): void {
     this.#ranges.push(range);
     this.#count += range.messages.length;
     this.#sizeBytes += range.sizeBytes;
@@ -57,8 +57,8 @@ export class FetchBuffer {
   }
 
   /** Takes one batch. It omits the messages that a transaction or a commit has passed. */
-  take(): ReceivedMessage[] {
-    const batch: ReceivedMessage[] = [];
+  take(): M[] {
+    const batch: M[] = [];
     while (batch.length < this.#maxMessages && this.#count > 0) {
       const { messages, nextOffset, position } = this.#ranges[0]!;
       const message = messages[this.#index++]!;

@@ -43,7 +43,7 @@ import { isRetriedIn, type Phase } from "./loop_errors.ts";
 import { Membership, type MembershipOptions } from "./membership.ts";
 import type { Position } from "./topic_poller.ts";
 import type { LoopMessages } from "./transaction.ts";
-import type { Message, MessagePosition } from "./message_types.ts";
+import type { MessagePosition } from "./message_types.ts";
 
 /** Auto-commit interval. After a crash, the messages of the last interval are redelivered. */
 const COMMIT_INTERVAL_MS = 1000;
@@ -67,7 +67,11 @@ const FLUSH_MS = 5000;
 
 type State =
   | { readonly name: "fetching" }
-  | { readonly name: "processing"; readonly messages: readonly Message[]; readonly sinceMs: number }
+  | {
+    readonly name: "processing";
+    readonly messages: readonly MessagePosition[];
+    readonly sinceMs: number;
+  }
   | { readonly name: "flushing"; readonly ended: AbortController }
   | { readonly name: "left"; readonly lastOwned: ReadonlyMap<number, Position> };
 
@@ -177,7 +181,7 @@ export class GroupConsumer {
    * Commits exclude the messages in this one, so if the application emptied it, they would be
    * committed while it is still processing them.
    */
-  becomeProcessing(messages: readonly Message[], nowMs: number): void {
+  becomeProcessing(messages: readonly MessagePosition[], nowMs: number): void {
     this.#state = { name: "processing", messages, sinceMs: nowMs };
     this.#hasHandled = true;
     if (this.#offsets.isAutomatic) return;
@@ -198,14 +202,14 @@ export class GroupConsumer {
    * there are none, the loop goes on. It then yields the uncommitted ones again if it keeps their
    * partitions.
    */
-  async awaitRetry<M extends Message>(
+  async awaitRetry<M extends MessagePosition>(
     messages: readonly M[],
     { pauseMs, signal }: { pauseMs: number; signal: AbortSignal },
   ): Promise<M[]> {
     const { clock, positionOf } = this.#options;
     if (this.#state.name !== "processing") return [];
     // A second call would repeat the work, or the output of a transaction, for a committed message.
-    const isPending = ({ offset, partition }: Message) =>
+    const isPending = ({ offset, partition }: MessagePosition) =>
       offset >= positionOf(partition).processedOffset;
     if (!messages.some(isPending)) return [];
     this.#state = { name: "processing", messages, sinceMs: Infinity };
@@ -289,11 +293,6 @@ export class GroupConsumer {
   /** Whether the coordinator has accepted the member, and has no partition for it. */
   get isSpare(): boolean {
     return this.#membership?.assigned?.length === 0;
-  }
-
-  /** Whether the loop marks a message as processed when the caller asks for the next one. */
-  get isAutomatic(): boolean {
-    return this.#offsets.isAutomatic;
   }
 
   /** Whether the loop joins its group. */
@@ -381,7 +380,7 @@ export class GroupConsumer {
    * is not enough: the transaction commits the offsets of the whole batch, so the other messages
    * would count as processed although it has no output for them.
    */
-  maybeBind(messages: readonly Message[]): LoopMessages | null {
+  maybeBind(messages: readonly MessagePosition[]): LoopMessages | null {
     const { group, hasBatches, positionOf, retryCommit, topic, topicId } = this.#options;
     if (this.#state.name !== "processing") return null;
     const current = this.#state.messages;
@@ -426,7 +425,7 @@ export class GroupConsumer {
   }
 
   /** Marks this message and the later ones of its partition as not yielded. */
-  #rewindTo({ offset, partition }: Message): void {
+  #rewindTo({ offset, partition }: MessagePosition): void {
     const position = this.#options.positionOf(partition);
     position.offset = Math.max(position.processedOffset, Math.min(position.offset, offset));
   }

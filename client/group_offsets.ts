@@ -28,25 +28,18 @@
  * raises `committedOffset` when the node responds. After a crash, the group resumes with message
  * 104.
  *
- * ## The three modes
+ * ## The two modes
  *
- * The field `#committer` says who advances `processedOffset`:
+ * - With `autoCommit: true`, a message is finished when the caller asks for the next one. That is
+ *   wrong for a caller that collects messages in a buffer, because it asks for more before it has
+ *   stored them.
+ * - With `autoCommit: false`, a message is finished only when the caller commits it, or a later one
+ *   of its partition. In the example, `processedOffset` would stay at 100 until the caller commits
+ *   message 102, and then become 103.
  *
- * - `"loop"`: a message is finished when the caller asks for the next one. That is wrong for a
- *   caller that collects messages in a buffer, because it asks for more before it has stored them.
- * - `"caller"`: a message is finished only when the caller commits it, or a later one of its
- *   partition. In the example, `processedOffset` would stay at 100 until the caller commits message
- *   102, and then become 103.
- * - `"both"`: either event finishes a message. It differs from `"loop"` only in that the warning
- *   below has been given.
- *
- * | `autoCommit` | at the start | after the caller's first `commit()` |
- * | ------------ | ------------ | ----------------------------------- |
- * | not set | `"loop"` | `"caller"`, with a warning to `onError` |
- * | `true` | `"loop"` | `"both"`, with a warning to `onError` |
- * | `false` | `"caller"` | `"caller"` |
- *
- * In all modes, a transaction that commits the current messages also advances the offsets.
+ * Only `each()` may omit the option. It starts in the first mode, and changes to the second if its
+ * handler commits. In both modes, a transaction that commits the current messages also advances the
+ * offsets.
  *
  * @module
  */
@@ -79,20 +72,16 @@ export class GroupOffsets {
   readonly lock: Semaphore = new Semaphore(1);
   /** By partition. */
   readonly owned: Map<number, Position> = new Map();
+  /** Whether asking for the next message finishes one. See "The two modes" above. */
+  isAutomatic: boolean;
   readonly #options: GroupOffsetsOptions;
-  /** Who marks messages as processed. See "The three modes" above. */
-  #committer: "loop" | "caller" | "both";
   /** The highest offset that the caller has committed since the partition was adopted. */
   readonly #highestCommits: Map<number, number> = new Map();
   #hasWarnedOfOrder = false;
 
   constructor(options: GroupOffsetsOptions) {
     this.#options = options;
-    this.#committer = options.autoCommit === false ? "caller" : "loop";
-  }
-
-  get isAutomatic(): boolean {
-    return this.#committer !== "caller";
+    this.isAutomatic = options.autoCommit !== false;
   }
 
   /**
@@ -128,21 +117,18 @@ export class GroupOffsets {
   }
 
   /**
-   * Called when the application commits explicitly while automatic commits are on. The first time,
-   * it warns, and stops the automatic commits unless `autoCommit` is `true`. ⛔ The application
-   * probably collects messages in a buffer. An automatic commit would include the buffered
-   * messages, and a crash would then lose them.
+   * Called when the application commits explicitly. ⛔ A handler of `each()` that does so probably
+   * collects messages in a buffer. An automatic commit would include those, and a crash would then
+   * lose them. So automatic commits stop, unless the application has asked for them.
    */
   onCallerCommit(): void {
-    if (this.#committer !== "loop") return;
     const { autoCommit, group, onError, topic } = this.#options;
-    this.#committer = autoCommit ? "both" : "caller";
-    const result = autoCommit
-      ? "Automatic commits continue, and can pass buffered messages."
-      : "Automatic commits stop now, but may have passed buffered messages.";
+    if (!this.isAutomatic || autoCommit) return;
+    this.isAutomatic = false;
     onError(
       new ClientError(
-        `The program commits ${topic} for group ${group} by itself. ${result} Set autoCommit: false.`,
+        `The program commits ${topic} for group ${group} by itself. Automatic commits stop now, ` +
+          "but may have passed buffered messages. Set autoCommit: false.",
       ),
     );
   }

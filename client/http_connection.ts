@@ -70,10 +70,11 @@ export class HttpConnection {
   }
 
   /**
-   * Sends a request. Returns `null`, and closes the connection, if no complete response arrives.
+   * Sends the parts of a request. Returns `null`, and closes the connection, if no complete
+   * response arrives.
    */
   async exchange(
-    request: Uint8Array,
+    request: readonly Uint8Array[],
     { signal, timeoutMs }: ExchangeOptions,
   ): Promise<HttpResponse | null> {
     const close = () => this.close();
@@ -111,10 +112,12 @@ export class HttpConnection {
     });
   }
 
-  async #write(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length; at += WRITE_BYTES) {
-      if (at > 0) this.#progressMs = this.#clock.nowMs();
-      await this.#connection.write(bytes.subarray(at, at + WRITE_BYTES));
+  async #write(parts: readonly Uint8Array[]): Promise<void> {
+    for (const bytes of parts) {
+      for (let at = 0; at < bytes.length; at += WRITE_BYTES) {
+        if (at > 0) this.#progressMs = this.#clock.nowMs();
+        await this.#connection.write(bytes.subarray(at, at + WRITE_BYTES));
+      }
     }
   }
 

@@ -36,7 +36,7 @@ async function connected(timerDelayMs = 0) {
       }
     };
     respond().catch(() => {});
-    const exchanged = connection.exchange(Uint8Array.of(1), { timeoutMs: TIMEOUT_MS });
+    const exchanged = connection.exchange([Uint8Array.of(1)], { timeoutMs: TIMEOUT_MS });
     const got = await clock.settle(exchanged);
     return got && { status: got.status, text: new TextDecoder().decode(got.body) };
   };

@@ -6,7 +6,6 @@
  * @module
  */
 
-import { explainEncodingError } from "./api_path.ts";
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
 import { formatAddress, type Network } from "../world/network.ts";
@@ -57,6 +56,8 @@ const LOST_RESPONSE_STATUSES: readonly number[] = [502, 504];
 const PROXY_WAIT_MS_MAX = 45_000;
 /** A long poll may always wait this long, so that an expiring token causes no busy loop. */
 const TOKEN_WAIT_MS_MIN = 500;
+/** A larger body gets a write of its own, which costs less than a copy. */
+const JOINED_BYTES_MAX = 64 * 1024;
 const DECODER = new TextDecoder();
 const WAIT_MS = /(?<=[?&]waitMs=)\d{1,6}(?=&|$)/;
 const DOT_SEGMENT = /^[^?]*\/\.\.?([/?]|$)/;
@@ -293,7 +294,7 @@ export class HttpTransport {
 
   async #sendTo(
     node: NodeState,
-    request: Uint8Array,
+    request: readonly Uint8Array[],
     options: ExchangeOptions & { shouldProbe: boolean; isIdempotent: boolean; decode: Decode },
   ): Promise<Outcome> {
     const { clock } = this.#options;
@@ -312,7 +313,8 @@ export class HttpTransport {
         return await this.#sendTo(node, request, options);
       }
       const address = formatAddress(node.address);
-      return outcomeOf(response, { address, decode: options.decode, sentBytes: request.length });
+      const sentBytes = request.at(-1)!.length;
+      return outcomeOf(response, { address, decode: options.decode, sentBytes });
     } finally {
       this.#returnToPool(node, connection);
     }
@@ -429,8 +431,7 @@ function outcomeOf(
     return { kind: "unavailable", reason: detail ?? `unavailable: ${summary}` };
   }
   if (detail !== undefined) {
-    const problem = { code, detail: explainEncodingError(detail), status };
-    return { kind: "failed", error: errorOfProblem(problem) };
+    return { kind: "failed", error: errorOfProblem({ code, detail, status }) };
   }
   // A node always sends problem details, so this response comes from a proxy.
   if (LOST_RESPONSE_STATUSES.includes(status)) return { kind: "lost", reason: `${summary}.` };
@@ -477,7 +478,7 @@ function encodeRequest(
   request: HttpRequest,
   { url }: Endpoint,
   { body, headers }: { body?: unknown; headers?: Readonly<Record<string, string>> },
-): Uint8Array {
+): Uint8Array[] {
   const isBytes = body instanceof Uint8Array;
   const content = isBytes ? body : Buffer.from(JSON.stringify(body) ?? "");
   const fields = Object.entries({
@@ -503,5 +504,6 @@ function encodeRequest(
   if (DOT_SEGMENT.test(request)) {
     throw new InvalidRequestError(`${request} has the segment . or .., which names no object.`);
   }
-  return Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`), content]);
+  const parts = [Buffer.from(`${lines.join("\r\n")}\r\n\r\n`), content];
+  return content.length > JOINED_BYTES_MAX ? parts : [Buffer.concat(parts)];
 }

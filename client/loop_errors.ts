@@ -1,6 +1,6 @@
 /**
  * Decides what consumers, their transactions and workers do with each error.
- * docs/guides/client-failures.md has the table for users.
+ * docs/guides/consumers.md has the table for users.
  *
  * @module
  */

@@ -58,10 +58,11 @@ export interface NewMessage {
 /** A {@link NewMessage} that may have a JSON value, headers by name, and a delay. */
 export interface MessageInput extends Omit<NewMessage, "headers" | "value"> {
   /**
-   * Bytes and strings are sent as they are, and `null` is a tombstone. Anything else goes through
-   * `JSON.stringify()`.
+   * Bytes and strings are sent as they are, and `null` is a tombstone. Anything else is sent as
+   * JSON, with a `bigint` as digits. A part that JSON would drop or change, such as a `Map`, a
+   * promise or `NaN`, is refused with a `TypeError`. A property that is `undefined` is left out.
    */
-  value: Bytes | null | object | number | boolean;
+  value: Bytes | null | object | number | bigint | boolean;
   headers?: Required<NewMessage>["headers"] | Readonly<Record<string, Bytes | null>>;
   /**
    * Delays the delivery by queues, in milliseconds. The delivery time is computed from this host's

@@ -5,7 +5,7 @@
  */
 
 import { PARTITION_OF_KEY } from "./signatures.ts";
-import { partitionOfKey as uncheckedPartitionOfKey } from "./wire/key_partition.ts";
+import { partitionOfKey as uncheckedPartitionOfKey } from "../wire/key_partition.ts";
 
 /**
  * Returns the partition for a key, as Kafka's Java client does by default. A key keeps its

@@ -14,7 +14,7 @@ import {
   parseResponse,
   RequestWriter,
   type Response,
-} from "./wire/mod.ts";
+} from "../wire/mod.ts";
 
 /** Size limit of the write buffer. Further requests wait for the next write. */
 const WRITE_BYTES_MAX = 256 * 1024;

@@ -1,7 +1,6 @@
 /**
- * An idempotent producer over HTTP. Like a Kafka producer, it selects partitions, accumulates
- * messages while a batch is in flight, and assigns sequence numbers. It can therefore safely retry
- * a batch whose response was lost.
+ * The producer behind `produce()` and `produceMany()`. It validates messages, selects their
+ * partitions, and passes them to a `PartitionProducer` for each.
  *
  * @module
  */
@@ -12,36 +11,20 @@ import {
   InvalidRequestError,
   OutcomeUnknownError,
   PartialProduceError,
-  ServerError,
-  UnavailableError,
 } from "./errors.ts";
-import { isRetriable } from "./http_transport.ts";
 import { parseTopicPartition, recordOf } from "./message.ts";
 import type { Bytes, MessageInput, MessagePosition, NewRecord } from "./message_types.ts";
-import { encodeBatch, recordsBytesMax } from "./record_batch.ts";
-import { retry } from "./retry.ts";
-import { partitionOfKey } from "./wire/key_partition.ts";
+import { PartitionProducer, type Waiter } from "./partition_producer.ts";
+import { retry, type RetryOptions } from "./retry.ts";
+import { partitionOfKey } from "../wire/key_partition.ts";
+import { recordBytesMax } from "../wire/record_writer.ts";
 
-/** Maximum size of a batch that combines several calls. */
-const BATCH_BYTES_MAX = 512 * 1024;
 /** Keyless messages switch to the next partition after this many bytes (KIP-794). */
 const STICKY_BYTES = 16 * 1024;
 /** Maximum age of a cached partition count. */
-const METADATA_AGE_MS_MAX = 5000;
+export const METADATA_AGE_MS_MAX = 5000;
 /** An idle producer discards its partition state if it tracks more partitions than this. */
 const IDLE_PARTITIONS_MAX = 10_000;
-const SEQUENCE_MODULUS = 2 ** 31;
-/** Highest epoch that a client may use. The next one is reserved for the server. */
-const EPOCH_MAX = 32_766;
-/**
- * A batch combines several `produce()` calls. These errors may be due to only one of them, or to
- * their total size. The batch is then split and retried, so that the other calls succeed.
- */
-const SPLITTABLE_ERROR_CODES: readonly (string | null)[] = [
-  "invalidRequest",
-  "conflict",
-  "tooLarge",
-];
 
 /** Dependencies of a {@link Producer}. See `ClientOptions`. */
 export interface ProducerDeps extends BatchSenderDeps {
@@ -49,24 +32,29 @@ export interface ProducerDeps extends BatchSenderDeps {
   readonly maxWaiting: number;
 }
 
+/** A new producer id, and the partitions of a topic. */
+export interface ProducerInit {
+  readonly producerId: string;
+  readonly partitionCount: number;
+  readonly leaders: readonly (number | null)[];
+}
+
+/** Requests a {@link ProducerInit}, with retries. */
+export function initProducer(
+  topic: string,
+  deps: Pick<BatchSenderDeps, "transport"> & RetryOptions,
+): Promise<ProducerInit> {
+  const request = `POST /v1/topics/${topic}/producers` as const;
+  return retry(() => deps.transport.send(request, { isIdempotent: true }), deps);
+}
+
 interface TopicMetadata {
-  readonly response: Promise<
-    { producerId: string; partitionCount: number; leaders?: (number | null)[] }
-  >;
+  readonly response: Promise<ProducerInit>;
   /**
    * Infinite while the request is in flight. With a second request, later calls could overtake
    * earlier calls.
    */
   expiresMs: number;
-}
-
-/** A pending `produce` call. It resolves to the offset of its first message. */
-interface Call {
-  readonly records: readonly NewRecord[];
-  readonly lengthBytes: number;
-  readonly leader: number | null;
-  readonly resolve: (offset: number) => void;
-  readonly reject: (error: unknown) => void;
 }
 
 /** Owns a client's producer ids and sequence numbers. `WalrusClient.produce` calls it. */
@@ -98,19 +86,40 @@ export class Producer {
     name: string,
     messages: readonly (Bytes | MessageInput)[],
   ): Promise<MessagePosition[]> {
+    const { maxWaiting } = this.#deps;
+    const { partition: explicitPartition, topic } = parseTopicPartition(name);
     const records = this.#recordsOf(messages);
-    for (const record of records) this.#measure(name, [record]);
-    if (this.#calls + records.length > this.#deps.maxWaiting) {
-      if (records.length <= this.#deps.maxWaiting) throw new BufferFullError(this.#deps.maxWaiting);
+    const lengths = records.map((record) => this.#measure(name, [record]));
+    if (records.length > maxWaiting) {
       throw new InvalidRequestError(
-        `${records.length} messages exceed maxWaiting (${this.#deps.maxWaiting}): send them in several calls.`,
+        `${records.length} messages exceed maxWaiting (${maxWaiting}): send them in several calls.`,
       );
     }
-    const results = await Promise.all(
-      records.map((each) => this.#append(name, [each]).catch((error: Error) => error)),
-    );
+    if (records.length === 0) return [];
+    const results: (MessagePosition | Error)[] = new Array(records.length);
+    await this.#whilePending(topic, records.length, (init, resolve: (value: void) => void) => {
+      let pending = records.length;
+      const targets = new Map<number, { producer: PartitionProducer; waiter: IndexedWaiter }>();
+      const targetOf = (partition: number) => {
+        const waiter = new IndexedWaiter(partition, results, (count) => {
+          pending -= count;
+          if (pending === 0) resolve();
+        });
+        const target = { producer: this.#producerOf(topic, partition, init), waiter };
+        targets.set(partition, target);
+        return target;
+      };
+      for (const [index, record] of records.entries()) {
+        const lengthBytes = lengths[index]!;
+        const partition = explicitPartition ?? this.#choosePartition([record], lengthBytes, init);
+        const { producer, waiter } = targets.get(partition) ?? targetOf(partition);
+        waiter.indexes.push(index);
+        producer.add(waiter, record, lengthBytes);
+      }
+    });
     const errors = results.filter((each) => each instanceof Error);
     if (errors.length === 0) return results as MessagePosition[];
+    this.expire(topic);
     const isUnwritten = errors.length === results.length &&
       !errors.some((each) => each instanceof OutcomeUnknownError);
     throw isUnwritten ? errors[0] : new PartialProduceError(results);
@@ -124,7 +133,8 @@ export class Producer {
   /** Returns the size of a batch. @throws {InvalidRequestError} if it is empty or too large. */
   #measure(name: string, records: readonly NewRecord[]): number {
     const { maxFrameBytes } = this.#deps;
-    const lengthBytes = recordsBytesMax(records);
+    let lengthBytes = 0;
+    for (const { fields } of records) lengthBytes += recordBytesMax(fields);
     if (records.length === 0) {
       throw new InvalidRequestError(`The batch for ${name} is empty: pass at least one message.`);
     }
@@ -136,32 +146,49 @@ export class Producer {
     return lengthBytes;
   }
 
-  async #append(name: string, records: readonly NewRecord[]): Promise<MessagePosition> {
-    const { maxWaiting } = this.#deps;
+  #append(name: string, records: readonly NewRecord[]): Promise<MessagePosition> {
     const { partition: explicitPartition, topic } = parseTopicPartition(name);
     const lengthBytes = this.#measure(name, records);
-    if (this.#calls >= maxWaiting) throw new BufferFullError(maxWaiting);
-    this.#calls++;
+    return this.#whilePending(topic, 1, (init, resolve, reject) => {
+      const partition = explicitPartition ?? this.#choosePartition(records, lengthBytes, init);
+      const onSettled = (_count: number, result: number | Error) =>
+        typeof result === "number" ? resolve({ partition, offset: result }) : reject(result);
+      this.#producerOf(topic, partition, init)
+        .addAll({ isAtomic: true, onSettled }, records, lengthBytes);
+    });
+  }
+
+  /** Calls `send` with the topic's metadata, and counts `calls` as pending until it settles. */
+  async #whilePending<T>(
+    topic: string,
+    calls: number,
+    send: (init: ProducerInit, resolve: (value: T) => void, reject: (error: Error) => void) => void,
+  ): Promise<T> {
+    const { maxWaiting } = this.#deps;
+    if (this.#calls + calls > maxWaiting) throw new BufferFullError(maxWaiting);
+    this.#calls += calls;
     try {
-      const { leaders, partitionCount, producerId } = await this.#metadataOf(topic);
-      const partition = explicitPartition ??
-        this.#choosePartition({ records, lengthBytes }, { partitionCount, producerId });
-      const key = `${topic}/${partition}`;
-      const leader = leaders?.[partition] ?? null;
-      if (!this.#partitions.has(key)) {
-        const options = { sender: this.#sender, topic, partition, producerId };
-        this.#partitions.set(key, new PartitionProducer(this.#deps, options));
-      }
-      const offset = await new Promise<number>((resolve, reject) =>
-        this.#partitions.get(key)!.add({ records, lengthBytes, leader, resolve, reject })
-      );
-      return { partition, offset };
+      const init = await this.#metadataOf(topic);
+      return await new Promise<T>((resolve, reject) => send(init, resolve, reject));
     } catch (error) {
       this.expire(topic);
       throw error;
     } finally {
-      if (--this.#calls === 0) this.#becomeIdle();
+      this.#calls -= calls;
+      if (this.#calls === 0) this.#becomeIdle();
     }
+  }
+
+  #producerOf(topic: string, partition: number, init: ProducerInit): PartitionProducer {
+    const key = `${topic}/${partition}`;
+    let producer = this.#partitions.get(key);
+    if (producer === undefined) {
+      const options = { sender: this.#sender, retry: this.#deps, topic, partition };
+      producer = new PartitionProducer({ ...options, producerId: BigInt(init.producerId) });
+      this.#partitions.set(key, producer);
+    }
+    producer.leader = init.leaders[partition] ?? null;
+    return producer;
   }
 
   /** Invalidates the cached partition count of a topic. */
@@ -183,16 +210,10 @@ export class Producer {
   }
 
   #metadataOf(topic: string): TopicMetadata["response"] {
-    const { clock, transport } = this.#deps;
+    const { clock } = this.#deps;
     const cached = this.#topics.get(topic);
     if (cached !== undefined && clock.nowMs() < cached.expiresMs) return cached.response;
-    const metadata: TopicMetadata = {
-      expiresMs: Infinity,
-      response: retry(
-        () => transport.send(`POST /v1/topics/${topic}/producers`, { isIdempotent: true }),
-        this.#deps,
-      ),
-    };
+    const metadata = { expiresMs: Infinity, response: initProducer(topic, this.#deps) };
     const onSettled = () => metadata.expiresMs = clock.nowMs() + METADATA_AGE_MS_MAX;
     metadata.response.then(onSettled, onSettled);
     this.#topics.set(topic, metadata);
@@ -200,11 +221,13 @@ export class Producer {
   }
 
   #choosePartition(
-    { lengthBytes, records }: Pick<Call, "lengthBytes" | "records">,
-    { partitionCount, producerId }: Awaited<TopicMetadata["response"]>,
+    records: readonly NewRecord[],
+    lengthBytes: number,
+    { partitionCount, producerId }: ProducerInit,
   ): number {
     let chosen: number | null = null;
-    for (const { fields: [key] } of records) {
+    for (const { fields } of records) {
+      const key = fields[0];
       const keyPartition: number | null = key ? partitionOfKey(key, partitionCount) : chosen;
       if (keyPartition !== (chosen ??= keyPartition)) {
         const text =
@@ -222,97 +245,25 @@ export class Producer {
   }
 }
 
-interface Target {
-  readonly sender: BatchSender;
-  readonly topic: string;
-  readonly partition: number;
-}
+/** Records the outcomes of one partition's messages in the results of a `produceMany` call. */
+class IndexedWaiter implements Waiter {
+  readonly isAtomic = false;
+  /** The place of each message in the results. */
+  readonly indexes: number[] = [];
+  #settled = 0;
 
-/** Sends the calls for one partition in order, with one batch in flight at a time. */
-class PartitionProducer {
-  readonly #deps: ProducerDeps;
-  readonly #target: Target;
-  readonly #waiting: Call[] = [];
-  readonly #next: { producerId: bigint; epoch: number; sequence: number };
-  #isSending = false;
+  constructor(
+    readonly partition: number,
+    readonly results: (MessagePosition | Error)[],
+    readonly onCount: (count: number) => void,
+  ) {}
 
-  constructor(deps: ProducerDeps, options: Target & { producerId: string }) {
-    this.#deps = deps;
-    this.#target = options;
-    this.#next = { producerId: BigInt(options.producerId), epoch: 0, sequence: 0 };
-  }
-
-  add(call: Call): void {
-    this.#waiting.push(call);
-    // Defer to a microtask, so that calls from the same event loop turn share a batch.
-    if (!this.#isSending) void Promise.resolve().then(() => this.#sendAll());
-    this.#isSending = true;
-  }
-
-  async #sendAll(): Promise<void> {
-    const waiting = this.#waiting;
-    while (waiting.length > 0) {
-      let bytes = 0;
-      const overflowIndex = waiting.findIndex(({ lengthBytes }) => {
-        bytes += lengthBytes;
-        return bytes > BATCH_BYTES_MAX;
-      });
-      const calls = waiting.splice(
-        0,
-        overflowIndex < 0 ? waiting.length : Math.max(overflowIndex, 1),
-      );
-      await this.#send(calls).catch((cause) => {
-        // Fail the queued calls too. Otherwise each later batch would wait for a full timeout.
-        const error = new UnavailableError(
-          `message not sent because an earlier send failed: ${cause.message}`,
-        );
-        for (const { reject } of [...calls, ...waiting.splice(0)]) reject(error);
-      });
+  onSettled(count: number, result: number | Error): void {
+    const { indexes, partition, results } = this;
+    for (let at = 0; at < count; at++) {
+      const index = indexes[this.#settled++]!;
+      results[index] = typeof result === "number" ? { partition, offset: result + at } : result;
     }
-    this.#isSending = false;
-  }
-
-  /**
-   * Sends a batch and settles its calls.
-   * @throws if the partition is unavailable. Unsettled calls were not sent.
-   */
-  async #send(calls: readonly Call[]): Promise<void> {
-    const records = calls.flatMap(({ records }) => records);
-    const next = this.#next;
-    const bytes = encodeBatch(records, next);
-    const { partition, sender, topic } = this.#target;
-    let attempts = 0;
-    const send = () =>
-      sender.send({ topic, partition, bytes, leader: attempts++ === 0 ? calls[0]!.leader : null });
-    try {
-      let offset = await retry(send, this.#deps);
-      next.sequence = (next.sequence + records.length) % SEQUENCE_MODULUS;
-      for (const call of calls) {
-        call.resolve(offset);
-        offset += call.records.length;
-      }
-    } catch (error) {
-      this.#bumpEpoch();
-      const code = error instanceof ServerError ? error.code : null;
-      if (code === "outOfOrderSequence") return await this.#send(calls);
-      if (calls.length > 1 && SPLITTABLE_ERROR_CODES.includes(code)) {
-        await this.#send(calls.slice(0, calls.length >> 1));
-        return await this.#send(calls.slice(calls.length >> 1));
-      }
-      for (const { reject } of calls) reject(error);
-      if (isRetriable(error)) throw error;
-    }
-  }
-
-  /**
-   * ⛔ Bump the epoch after every failure (KIP-360). The failed batch may still have been written.
-   * If the next batch reused its sequence number, the leader would acknowledge it as a duplicate
-   * without writing it.
-   */
-  #bumpEpoch(): void {
-    const next = this.#next;
-    next.sequence = 0;
-    next.epoch = next.epoch === EPOCH_MAX ? 0 : next.epoch + 1;
-    if (next.epoch === 0) next.producerId = BigInt.asUintN(63, next.producerId + 1n);
+    this.onCount(count);
   }
 }

@@ -14,6 +14,7 @@ import { untilReturned } from "../world/until_returned.ts";
 import { InvalidRequestError, ServerError } from "./errors.ts";
 import type { AbortLinks } from "./abort_links.ts";
 import type { HttpRequest, HttpTransport } from "./http_transport.ts";
+import { makeObservable, requireChoice } from "./iteration.ts";
 import type { Job, RunningJob } from "./job.ts";
 import {
   emptyReport,
@@ -34,13 +35,6 @@ import { reasonOf } from "./loop_errors.ts";
 import { type JobFailure, QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
 import { QUEUE } from "./signatures.ts";
-import {
-  adaptToStreams,
-  noticeOverlap,
-  overlapWarning,
-  type StreamReader,
-  streamWarning,
-} from "./stream_adapters.ts";
 
 const CONCURRENCY_MAX = 10_000;
 /** Maximum timer delay. The runtime fires longer timers immediately. */
@@ -68,23 +62,18 @@ export interface QueueDeps {
 /** What differs between the loop over jobs and the loop over batches. */
 interface LoopShape<T> {
   readonly hasBatches: boolean;
-  /** Returns the stream library that reads the loop, if one was noticed. */
-  readonly reader: () => StreamReader | null;
   /** Waits for the jobs of the next value. Returns none when the worker stops. */
   readonly next: (worker: QueueWorker) => Promise<RunningJob[]>;
   readonly valueOf: (running: readonly RunningJob[]) => T;
 }
 
 /**
- * Iterates over the jobs of a queue. A job is accepted when the loop requests the next one, and its
- * lease is renewed until then. If processing is fast, jobs are acquired and acknowledged in
+ * The jobs of a queue. {@link Queue.each} calls a handler for each of them. A job's lease is
+ * renewed until it has a result. If processing is fast, jobs are acquired and acknowledged in
  * batches. Delivery is at least once: a job is redelivered if, for example, its worker crashes.
  *
- * An iterator can't distinguish `break` from an exception, so both release the current job as
- * failed. Call `job.accept()` before `break`.
- *
- * **Don't buffer the jobs of such a loop**, also not in a stream or with RxJS: they would be
- * accepted too early. Use {@link Queue.batches}, {@link Queue.each}, or `autoAccept: false`.
+ * Iterating requires the option `autoAccept`. An iterator can't distinguish `break` from an
+ * exception, so both release the current job as failed. Call `job.accept()` before `break`.
  */
 export class Queue implements AsyncIterable<Job> {
   readonly #topic: string;
@@ -92,8 +81,6 @@ export class Queue implements AsyncIterable<Job> {
   readonly #deps: QueueDeps;
   readonly #requests: QueueRequests;
   readonly #total = emptyReport();
-  /** The library that is about to start a loop over this object. */
-  #reader: StreamReader | null = null;
 
   /**
    * Use `client.queue()` instead.
@@ -107,7 +94,7 @@ export class Queue implements AsyncIterable<Job> {
     this.#options = options;
     this.#deps = deps;
     this.#requests = new QueueRequests(deps.transport, options);
-    adaptToStreams(this, { isRestartable: true, onReader: (reader) => this.#reader = reader });
+    makeObservable(this, { isRestartable: true });
   }
 
   /**
@@ -122,15 +109,13 @@ export class Queue implements AsyncIterable<Job> {
    * Yields jobs, and keeps retrying while no node is reachable, or the topic doesn't exist yet.
    * Ends after a graceful stop, when all results are final.
    *
+   * @throws {InvalidRequestError} without the option `autoAccept`.
    * @throws {ServerError} if a node rejects the worker's requests, for example because the topic
    * was deleted.
    */
   [Symbol.asyncIterator](): AsyncGenerator<Job, void, undefined> {
-    const reader = this.#reader;
-    this.#reader = null;
     return this.#openLoop({
       hasBatches: false,
-      reader: () => reader,
       next: (worker) => worker.next().then((running) => running === null ? [] : [running]),
       valueOf: ([running]) => running!.taken.job,
     });
@@ -139,14 +124,15 @@ export class Queue implements AsyncIterable<Job> {
   /**
    * Like the loop over single jobs, but yields arrays of them. A batch is never empty.
    *
-   * When the loop asks for the next batch, it accepts the jobs that have no result yet. After
-   * `break` or an exception, it releases them. To fail only one job, call its `release()` or
-   * `reject()`.
+   * With `autoAccept: true`, asking for the next batch accepts the jobs that have no result yet.
+   * After `break` or an exception, the loop releases them. To fail only one job, call its
+   * `release()` or `reject()`.
    *
    * @throws {InvalidRequestError} if an option is out of range.
    * @example
    * ```ts ignore
-   * for await (const jobs of client.queue("mails", "senders").batches({ maxMessages: 50 })) {
+   * const queue = client.queue("mails", "senders", { autoAccept: true });
+   * for await (const jobs of queue.batches({ maxMessages: 50 })) {
    *   await sendAll(jobs.map((job) => job.json()));
    * }
    * ```
@@ -156,38 +142,28 @@ export class Queue implements AsyncIterable<Job> {
     const { maxMessages = BATCH_JOBS_DEFAULT, maxWaitMs = 0 } = options;
     validateRange("maxMessages", maxMessages, { min: 1, max: REQUEST_JOBS_MAX });
     const limits = { maxMessages, maxWaitMs: Math.min(maxWaitMs, DRAIN_MS_MAX) };
-    let reader: StreamReader | null = null;
     const loop = this.#openLoop({
       hasBatches: true,
-      reader: () => reader,
       next: (worker) => worker.nextBatch(limits),
       valueOf: (all) => all.map(({ taken }) => taken.job),
     });
-    adaptToStreams(loop, { isRestartable: false, onReader: (noticed) => reader = noticed });
+    makeObservable(loop, { isRestartable: false });
     return loop;
   }
 
   #openLoop<T>(shape: LoopShape<T>): AsyncGenerator<T, void, undefined> {
-    let worker: QueueWorker | null = null;
-    const start = () =>
-      worker = this.#startWorker({ concurrency: 1, hasBatches: shape.hasBatches });
-    const loop = untilReturned(({ signal }) => this.#loop(signal, { ...shape, start }));
-    const warn = () => worker?.report(overlapWarning(`worker of ${this.#topic}`, "autoAccept"));
-    if (this.#options.autoAccept === undefined) noticeOverlap(loop, warn);
-    return loop;
+    return untilReturned(({ signal }) => this.#loop(signal, shape));
   }
 
   /** `returned` aborts when the program leaves the loop, also while the loop waits for a job. */
   async *#loop<T>(
     returned: AbortSignal,
-    { next, reader, start, valueOf }: LoopShape<T> & { start: () => QueueWorker },
+    { hasBatches, next, valueOf }: LoopShape<T>,
   ): AsyncGenerator<T, void, undefined> {
-    const worker = start();
-    returned.addEventListener("abort", () => worker.exit(LOOP_EXIT));
     const { autoAccept } = this.#options;
-    const name = `worker of ${this.#topic}`;
-    const warning = streamWarning(reader(), { name, option: "autoAccept", value: autoAccept });
-    if (warning !== null) worker.report(warning);
+    requireChoice("autoAccept", autoAccept);
+    const worker = this.#startWorker({ concurrency: 1, hasBatches });
+    returned.addEventListener("abort", () => worker.exit(LOOP_EXIT));
     try {
       while (true) {
         const running = await next(worker);

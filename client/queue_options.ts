@@ -34,11 +34,11 @@ export interface QueueOptions {
    */
   readonly signal?: AbortSignal;
   /**
-   * If `false`, the worker never accepts a job by itself. It renews the job's lease until you call
-   * `job.accept()`, `release()` or `reject()`. Use that if you collect jobs in a buffer or a
-   * stream.
+   * Required to iterate over the queue. If `true`, a job is accepted when the loop asks for the
+   * next one. If `false`, the worker renews the job's lease until you call `job.accept()`,
+   * `release()` or `reject()`. Use `false` if you collect jobs in a buffer or a stream.
    *
-   * By default, a job is accepted when the loop asks for the next one, or when its handler returns.
+   * `each()` accepts a job when its handler returns, unless this is `false`.
    */
   readonly autoAccept?: boolean;
   /**

@@ -276,11 +276,6 @@ export class QueueWorker {
     this.#errors.report(new JobError(message, { jobs, outcome: "running" }));
   }
 
-  /** Passes an error to the program's `onError`. */
-  report(error: Error): void {
-    this.#errors.report(error);
-  }
-
   /** Starts a graceful stop. Called for `signal`, `client.close()` and fatal errors. */
   stop(): void {
     this.#stopped.abort();

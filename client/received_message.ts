@@ -4,10 +4,9 @@
  * @module
  */
 
+import { decodeJson, decodeText } from "../world/json_value.ts";
 import { decodeJsonBytes, type JsonBytes } from "./json_bytes.ts";
 import type { Message, MessageHeader } from "./message_types.ts";
-
-const DECODER = new TextDecoder();
 
 /** A message in a JSON response. */
 export interface MessageJson {
@@ -38,13 +37,14 @@ export class ReceivedMessage implements Message {
   }
 
   /**
-   * Parses the value. A tombstone gives `null`. The type is not checked.
+   * Parses the value. A tombstone gives `null`, and an integer that a number can't hold gives a
+   * `bigint`. The type is not checked.
    *
-   * @throws {SyntaxError} with the message's position, if the value is not JSON.
+   * @throws {SyntaxError} with the message's position, if the value is not JSON in UTF-8.
    */
   json<T = unknown>(): T {
     try {
-      return JSON.parse(this.text() ?? "null");
+      return (this.value && decodeJson(this.value)) as T;
     } catch (cause) {
       throw new SyntaxError(
         `The value at offset ${this.offset} of partition ${this.partition} is not JSON.`,
@@ -53,19 +53,30 @@ export class ReceivedMessage implements Message {
     }
   }
 
-  /** Returns the value as UTF-8 text, or `null` for a tombstone. */
+  /**
+   * Returns the value as text, or `null` for a tombstone.
+   *
+   * @throws {TypeError} with the message's position, if the value is not valid UTF-8.
+   */
   text(): string | null {
-    return textOf(this.value);
+    return textOf(this, this.value, "value");
   }
 
-  /** Returns the key as UTF-8 text, or `null` if there is none. */
+  /** Returns the key as text, or `null` if there is none. Throws as {@link text} does. */
   keyText(): string | null {
-    return textOf(this.key);
+    return textOf(this, this.key, "key");
   }
 
-  /** Returns the last header with this name as UTF-8 text, or `null` if there is none. */
+  /**
+   * Returns the last header with this name as text, or `null` if there is none. Throws as
+   * {@link text} does.
+   */
   header(name: string): string | null {
-    return textOf(this.headers.findLast((each) => each.name === name)?.value ?? null);
+    return textOf(
+      this,
+      this.headers.findLast((each) => each.name === name)?.value ?? null,
+      "header",
+    );
   }
 }
 
@@ -83,6 +94,13 @@ export function messageOfJson(
   };
 }
 
-function textOf(bytes: Uint8Array | null): string | null {
-  return bytes === null ? null : DECODER.decode(bytes);
+function textOf(message: Message, bytes: Uint8Array | null, part: string): string | null {
+  try {
+    return bytes && decodeText(bytes);
+  } catch (cause) {
+    const place = `offset ${message.offset} of partition ${message.partition}`;
+    throw new TypeError(`The ${part} at ${place} is not valid UTF-8: use its bytes instead.`, {
+      cause,
+    });
+  }
 }

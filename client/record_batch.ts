@@ -1,168 +1,170 @@
 /**
- * Encodes and decodes uncompressed Kafka record batches (magic 2) for the client. The layout is
- * documented in server/records/record_batch.ts and records.ts.
+ * Decodes uncompressed Kafka record batches (magic 2) for the client. `batch_header.ts` has the
+ * layout of the header, and server/records/records.ts that of the records.
  *
  * @module
  */
 
-import { crc32cByTables } from "../storage/common/crc32c.ts";
-import { getInt32, getInt64, putInt16, putInt32, putInt64 } from "../world/big_endian.ts";
-import { asBigInt64, wrapInt32 } from "../world/fixed_width.ts";
-import type { MessageHeader, NewRecord, OffsetRange } from "./message_types.ts";
-import { fieldBytes, putSigned, signedBytes } from "./wire/varint.ts";
+import { getInt32, getInt64 } from "../world/big_endian.ts";
+import type { MessageHeader, MessagePosition, OffsetRange } from "./message_types.ts";
 import { ReceivedMessage } from "./received_message.ts";
+import * as layout from "../wire/batch_header.ts";
 
-const HEADER_BYTES = 61;
-/** Size of the base offset and length fields, which the batch length excludes. */
-const LENGTH_END = 12;
-const CRC_END = 21;
 const CODEC_BITS = 7;
-const APPEND_TIME_BIT = 8;
-/**
- * Maximum overhead of a record: length, attributes, timestamp delta, offset delta and header count.
- */
-const RECORD_HEAD_BYTES_MAX = 26;
-/**
- * Header limits per record and per batch, as on the nodes. A few kilobytes can decompress to
- * millions of headers.
- */
-const HEADERS_MAX = 10_000;
-const BATCH_HEADERS_MAX = 1_000_000;
 const NO_HEADERS: readonly MessageHeader[] = [];
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** The fields that a partition leader uses to detect duplicate batches. */
-export interface BatchSequence {
-  readonly producerId: bigint;
-  readonly epoch: number;
-  readonly sequence: number;
-}
+/** The messages of a partition to decode: from `offset`, and before `endOffset` if it is given. */
+export type DecodedRange = MessagePosition & { readonly endOffset?: number };
 
-/** Returns an upper bound for the encoded size of the records. */
-export function recordsBytesMax(records: readonly NewRecord[]): number {
-  return records.reduce((sum, record) => sum + RECORD_HEAD_BYTES_MAX + fieldsBytes(record), 0);
-}
-
-function fieldsBytes({ fields }: NewRecord): number {
-  return fields.reduce((sum, field) => sum + fieldBytes(field), 0);
-}
-
-/** Encodes a record batch. `records` must not be empty. */
-export function encodeBatch(records: readonly NewRecord[], producer: BatchSequence): Uint8Array {
-  const bytes = new Uint8Array(HEADER_BYTES + recordsBytesMax(records));
-  const baseMs = records[0]!.timestampMs;
-  let at = HEADER_BYTES;
-  let maxMs = baseMs;
-  for (const [index, record] of records.entries()) {
-    const { fields, timestampMs } = record;
-    const headers = fields.length / 2 - 1;
-    const headBytes = 1 + signedBytes(timestampMs - baseMs) + signedBytes(index);
-    at = putSigned(bytes, at, headBytes + fieldsBytes(record) + signedBytes(headers));
-    at = putSigned(bytes, putSigned(bytes, at + 1, timestampMs - baseMs), index);
-    for (const [i, field] of fields.entries()) {
-      at = putSigned(bytes, at, field?.length ?? -1);
-      if (field !== null) bytes.set(field, at);
-      at += field?.length ?? 0;
-      if (i === 1) at = putSigned(bytes, at, headers);
-    }
-    maxMs = Math.max(maxMs, timestampMs);
-  }
-  putInt32(bytes, 8, at - LENGTH_END);
-  bytes[16] = 2; // magic
-  putInt32(bytes, 23, records.length - 1);
-  putInt64(bytes, 27, baseMs);
-  putInt64(bytes, 35, maxMs);
-  new DataView(bytes.buffer).setBigInt64(43, asBigInt64(producer.producerId));
-  putInt16(bytes, 51, producer.epoch);
-  putInt32(bytes, 53, producer.sequence);
-  putInt32(bytes, 57, records.length);
-  putInt32(bytes, 17, wrapInt32(crc32cByTables(bytes, CRC_END, at, 0)));
-  return bytes.subarray(0, at);
+/** Decodes the messages of a range. See {@link MessageCursor}. */
+export function decodeBatches(
+  bytes: Uint8Array,
+  range: DecodedRange,
+): { messages: ReceivedMessage[]; unreadable: OffsetRange[] } {
+  const cursor = new MessageCursor(bytes, range);
+  const messages: ReceivedMessage[] = [];
+  while (cursor.next()) messages.push(cursor.message());
+  return { messages, unreadable: cursor.unreadable };
 }
 
 /**
- * Decodes the messages at or after `offset`. Their bytes are views of the input. Nodes don't
- * validate every produced record, so a batch may be corrupt. The remainder of such a batch is
- * reported as `unreadable`.
+ * An allocation-free cursor over the messages of concatenated batches:
+ * `while (cursor.next()) use(cursor.bytes, cursor.start, cursor.end)`.
  */
-export function decodeBatches(
-  bytes: Uint8Array,
-  { offset, partition }: { offset: number; partition: number },
-): { messages: ReceivedMessage[]; unreadable: OffsetRange[] } {
-  const messages: ReceivedMessage[] = [];
-  const unreadable: OffsetRange[] = [];
-  for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
-    const lengthBytes = Math.max(HEADER_BYTES, LENGTH_END + getInt32(bytes, at + 8));
-    const reader = new BatchDecoder(bytes.subarray(at, at + lengthBytes));
-    at += lengthBytes;
-    try {
-      while (true) {
-        const message = reader.next(partition);
-        if (message === null) break;
-        if (message.offset < offset) continue;
-        messages.push(message);
-        offset = message.offset + 1;
-      }
-    } catch {
-      const first = Math.max(offset, reader.baseOffset);
-      const count = reader.endOffset - first;
-      if (count > 0) unreadable.push({ partition, offset: first, count });
-    }
-  }
-  return { messages, unreadable };
-}
-
-/** Reads the records of one batch. */
-class BatchDecoder {
-  readonly baseOffset: number;
-  readonly endOffset: number;
-  readonly #bytes: Uint8Array;
-  readonly #count: number;
-  #index = 0;
-  #headerCount = 0;
-  #at = HEADER_BYTES;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
-    this.baseOffset = getInt64(bytes, 0);
-    this.endOffset = this.baseOffset + getInt32(bytes, 23) + 1;
-    this.#count = getInt32(bytes, 57);
-  }
-
+export class MessageCursor {
+  readonly bytes: Uint8Array;
+  readonly partition: number;
   /**
-   * Returns the next message, or `null` at the end of the batch.
-   * @throws {RangeError} if the record is corrupt.
+   * The offsets that were skipped so far. Nodes don't validate every produced record, so a batch
+   * may be corrupt. The cursor skips the remainder of such a batch.
    */
-  next(partition: number): ReceivedMessage | null {
-    const bytes = this.#bytes;
+  readonly unreadable: OffsetRange[] = [];
+  /** Offset of the current message. */
+  offset: number;
+  /** Start and end of the current value in `bytes`. A `null` value is empty. */
+  start = 0;
+  end = 0;
+  readonly #endOffset: number;
+  #at = 0;
+  #batchEnd = 0;
+  #baseOffset = 0;
+  #batchEndOffset = 0;
+  /** The timestamp to which the records add their deltas, unless `#hasAppendTime`. */
+  #baseMs = 0;
+  #hasAppendTime = false;
+  #isCompressed = false;
+  #count = 0;
+  #index = 0;
+  #batchHeaders = 0;
+  #deltaMs = 0;
+  #keyAt = 0;
+  /** -1 for `null`. */
+  #keyBytes = 0;
+  #hasValue = false;
+  #headerCount = 0;
+  #headersAt = 0;
+
+  constructor(bytes: Uint8Array, { endOffset = Infinity, offset, partition }: DecodedRange) {
+    this.bytes = bytes;
+    this.partition = partition;
+    this.offset = offset - 1;
+    this.#endOffset = endOffset;
+  }
+
+  /** Advances to the next message. Returns false at the end. */
+  next(): boolean {
+    while (this.#index < this.#count || this.#openBatch()) {
+      const offset = this.#readRecord();
+      if (Number.isNaN(offset)) this.#skipBatch();
+      else if (offset >= this.#endOffset) return false;
+      else if (offset > this.offset) {
+        this.offset = offset;
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** Returns the current message. Its bytes are views of `bytes`. */
+  message(): ReceivedMessage {
+    const { bytes, offset, partition } = this;
+    const ms = this.#hasAppendTime ? this.#baseMs : this.#baseMs + this.#deltaMs;
+    return new ReceivedMessage({
+      partition,
+      offset,
+      timestampMs: ms >= 0 && Number.isSafeInteger(ms) ? ms : null,
+      key: this.#keyBytes < 0 ? null : bytes.subarray(this.#keyAt, this.#keyAt + this.#keyBytes),
+      headers: this.#headerCount === 0 ? NO_HEADERS : this.#headers(),
+      value: this.#hasValue ? bytes.subarray(this.start, this.end) : null,
+    });
+  }
+
+  /** Moves to the next batch that has records. Returns false if there is none. */
+  #openBatch(): boolean {
+    const { bytes } = this;
+    for (let at = this.#batchEnd; at + layout.BATCH_HEADER_BYTES <= bytes.length;) {
+      const attributes = bytes[at + layout.CODEC_AT]!;
+      const lengthBytes = layout.LENGTH_END + getInt32(bytes, at + 8);
+      this.#at = at + layout.BATCH_HEADER_BYTES;
+      this.#batchEnd = Math.min(bytes.length, Math.max(this.#at, at + lengthBytes));
+      this.#baseOffset = getInt64(bytes, at);
+      this.#batchEndOffset = this.#baseOffset + getInt32(bytes, at + 23) + 1;
+      this.#hasAppendTime = (attributes & layout.APPEND_TIME_BIT) !== 0;
+      this.#isCompressed = (attributes & CODEC_BITS) !== 0;
+      const timeAt = this.#hasAppendTime ? layout.MAX_TIMESTAMP_AT : layout.BASE_TIMESTAMP_AT;
+      this.#baseMs = getInt64(bytes, at + timeAt);
+      this.#count = getInt32(bytes, at + layout.RECORD_COUNT_AT);
+      this.#index = 0;
+      this.#batchHeaders = 0;
+      if (this.#count > 0) return true;
+      at = this.#batchEnd;
+    }
+    return false;
+  }
+
+  /** Returns the offset of the record, or NaN if it is corrupt. */
+  #readRecord(): number {
     const index = this.#index++;
-    const attributes = bytes[22]!;
-    if (index >= this.#count) return null;
-    const end = this.#signed() + this.#at++;
-    const createTimeMs = getInt64(bytes, 27) + this.#signed();
-    const delta = this.#signed();
-    const key = this.#field();
-    const value = this.#field();
-    const headers = this.#headers();
-    if (this.#at !== end || attributes & CODEC_BITS) throw new RangeError("corrupt record");
+    const recordEnd = this.#signed() + this.#at++;
+    this.#deltaMs = this.#signed();
+    const offsetDelta = this.#signed();
+    this.#keyBytes = this.#signed();
+    this.#keyAt = this.#at;
+    this.#skip(this.#keyBytes);
+    const valueBytes = this.#signed();
+    this.#hasValue = valueBytes >= 0;
+    this.start = this.#at;
+    this.#skip(valueBytes);
+    this.end = this.#at;
+    const headers = this.#signed();
+    this.#headerCount = headers;
+    this.#headersAt = this.#at;
+    if (headers !== 0) {
+      // A few kilobytes can decompress to millions of headers.
+      this.#batchHeaders += headers;
+      const isInRange = headers > 0 && headers <= layout.HEADERS_MAX;
+      if (!isInRange || this.#batchHeaders > layout.BATCH_HEADERS_MAX) return NaN;
+      for (let left = 2 * headers; left > 0; left--) this.#skip(this.#signed());
+    }
+    if (this.#at !== recordEnd || recordEnd > this.#batchEnd || this.#isCompressed) return NaN;
     // Use the record's offset delta only if compaction has removed records from the batch.
     // Otherwise use its index, because nodes don't validate every delta that a producer wrote.
-    const offset = this.baseOffset +
-      (this.baseOffset + this.#count < this.endOffset ? delta : index);
-    const ms = attributes & APPEND_TIME_BIT ? getInt64(bytes, 35) : createTimeMs;
-    const timestampMs = ms >= 0 && Number.isSafeInteger(ms) ? ms : null;
-    return new ReceivedMessage({ partition, offset, timestampMs, key, headers, value });
+    const hasGaps = this.#baseOffset + this.#count < this.#batchEndOffset;
+    return this.#baseOffset + (hasGaps ? offsetDelta : index);
   }
 
-  #headers(): readonly MessageHeader[] {
-    const count = this.#signed();
-    if (count === 0) return NO_HEADERS;
-    this.#headerCount += count;
-    if (count < 0 || count > HEADERS_MAX || this.#headerCount > BATCH_HEADERS_MAX) {
-      throw new RangeError(`invalid header count ${count}`);
-    }
-    const headers = [];
-    while (headers.length < count) {
+  #skipBatch(): void {
+    this.#index = this.#count;
+    const offset = Math.max(this.offset + 1, this.#baseOffset);
+    const count = Math.min(this.#batchEndOffset, this.#endOffset) - offset;
+    if (count > 0) this.unreadable.push({ partition: this.partition, offset, count });
+  }
+
+  #headers(): MessageHeader[] {
+    this.#at = this.#headersAt;
+    const headers: MessageHeader[] = [];
+    while (headers.length < this.#headerCount) {
       headers.push({ name: DECODER.decode(this.#field() ?? undefined), value: this.#field() });
     }
     return headers;
@@ -170,18 +172,30 @@ class BatchDecoder {
 
   #field(): Uint8Array | null {
     const length = this.#signed();
-    if (length < 0) return null;
-    const start = this.#at;
-    this.#at += length;
-    return this.#bytes.subarray(start, this.#at);
+    this.#skip(length);
+    return length < 0 ? null : this.bytes.subarray(this.#at - length, this.#at);
   }
 
+  #skip(lengthBytes: number): void {
+    if (lengthBytes > 0) this.#at += lengthBytes;
+  }
+
+  /** Reads a zigzag varint. Beyond the end of the batch, it returns NaN. */
   #signed(): number {
-    for (let value = 0, unit = 1; this.#at < this.#bytes.length; unit *= 128) {
-      const byte = this.#bytes[this.#at++]!;
+    const { bytes } = this;
+    let value = 0;
+    // Four bytes fit the bit operators, which are several times as fast as division.
+    for (let shift = 0; shift < 28 && this.#at < this.#batchEnd; shift += 7) {
+      const byte = bytes[this.#at++]!;
+      value |= (byte & 127) << shift;
+      if (byte < 128) return value >> 1 ^ -(value & 1);
+    }
+    for (let unit = 2 ** 28; this.#at < this.#batchEnd; unit *= 128) {
+      const byte = bytes[this.#at++]!;
       value += (byte & 127) * unit;
       if (byte < 128) return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
     }
-    throw new RangeError("truncated record");
+    this.#at = Infinity;
+    return NaN;
   }
 }

@@ -16,7 +16,7 @@ import {
   UnavailableError,
   UnknownTopicError,
 } from "./errors.ts";
-import { CLOSING_SUFFIX, type Command, type Response } from "./wire/mod.ts";
+import { CLOSING_SUFFIX, type Command, type Response } from "../wire/mod.ts";
 
 /**
  * Extracts the value from a response, or returns `null` if the response is invalid for the command.

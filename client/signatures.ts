@@ -120,10 +120,7 @@ export const CLIENT = {
     clientParameters,
     { hasSecrets: true },
   ),
-  register: new Signature(
-    'register(topic, { partitions: 3, settings: { "retention.ms": 60000 } })',
-    { topic, options: topicOptions },
-  ),
+  register: new Signature("register(topic), or createTopic(topic, { partitions: 3 })", { topic }),
   createTopic: new Signature(
     'createTopic(topic, { partitions: 3, settings: { "retention.ms": 60000 } })',
     { topic, options: topicOptions },
@@ -175,11 +172,11 @@ export const CLIENT = {
     offset: is.integer,
     options: objectOf({ group: is.string, topicId: optional(is.string) }),
   }),
-  tail: new Signature('for await (const message of client.tail(topic, { from: "earliest" }))', {
+  tail: new Signature('client.tail(topic, { group: "billing" }).each(handle)', {
     topic,
     options: optionsOf(tailOptions),
   }),
-  batches: new Signature("for await (const messages of client.batches(topic, { maxMessages }))", {
+  batches: new Signature("client.batches(topic, { group, maxMessages }).each(handle)", {
     topic,
     options: optionsOf({ ...tailOptions, maxMessages: atLeast(1), maxWaitMs: atLeast(0) }),
   }),

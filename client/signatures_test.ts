@@ -51,12 +51,10 @@ Deno.test("WalrusClient rejects wrong arguments, but produces consumed messages 
     ["state"],
     ["http", "GET", "/v1/topics"],
   ]);
-  const settings = { "retention.ms": "1d partitions=3" };
-  await assert.rejects(client.register("t", { settings }), /each setting separately/);
   await client.transaction((transaction) =>
     assertWrongCalls(transaction, [["put", "t", "k", "v"], ["read", "t", { maxMessages: NaN }]])
   );
-  const queue = client.queue("t", "q");
+  const queue = client.queue("t", "q", { autoAccept: true });
   await assertWrongCalls(queue, [
     ["each"],
     ["each", () => {}, 4],

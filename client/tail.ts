@@ -8,12 +8,13 @@
 import { Backoff } from "../world/backoff.ts";
 import { type Clock, sleep } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
-import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
+import { type Consumer, requireLastStableOffset } from "./consumer.ts";
 import { InvalidRequestError, UnknownTopicError } from "./errors.ts";
 import { FetchBuffer } from "./fetch_buffer.ts";
+import { makeObservable, requireChoice } from "./iteration.ts";
 import { parseTopicPartition } from "./message.ts";
 import type { MessagePosition, OffsetRange } from "./message_types.ts";
-import { decodeBatches } from "./record_batch.ts";
+import { decodeBatches, type DecodedRange } from "./record_batch.ts";
 import { GroupConsumer } from "./group_consumer.ts";
 import {
   handlerError,
@@ -24,13 +25,7 @@ import {
 } from "./loop_errors.ts";
 import type { Loop, RunningWorkers } from "./running_workers.ts";
 import { LOOP } from "./signatures.ts";
-import {
-  adaptToStreams,
-  noticeOverlap,
-  overlapWarning,
-  type StreamReader,
-  streamWarning,
-} from "./stream_adapters.ts";
+import { startOffsetsOf, type TailStart } from "./start_offsets.ts";
 import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
 import type { ReceivedMessage } from "./received_message.ts";
 
@@ -47,17 +42,11 @@ const HANDLER_BACKOFF: Readonly<Backoff> = new Backoff({ minMs: 100, maxMs: 30_0
 /** Interval at which `each()` looks for a topic that doesn't exist yet. */
 const TOPIC_CHECK_MS = 1000;
 
-/**
- * The start in each partition: an offset, −n for the last n messages, or an array with one offset
- * per partition.
- */
-export type TailStart = "earliest" | "latest" | number | readonly number[];
-
 /** Options of `WalrusClient.tail`. */
 export interface TailOptions {
   /**
    * Where to start. Ignored if the group has any committed offset in the topic. Default:
-   * `"latest"`.
+   * `"latest"` for a loop that follows the topic without a group, and otherwise `"earliest"`.
    */
   from?: TailStart;
   /**
@@ -66,9 +55,9 @@ export interface TailOptions {
    */
   group?: string | undefined;
   /**
-   * If `false`, only {@link ConsumerLoop.commit} marks messages as processed. Use that if you
-   * collect messages in a buffer or a stream. If `true`, a message also counts as processed when
-   * you ask for the next one. Default: like `true`, but your first own commit switches to `false`.
+   * Required to iterate over a loop with a group. If `true`, a message counts as processed when you
+   * ask for the next one. If `false`, only {@link ConsumerLoop.commit} marks it. Use `false` if you
+   * collect messages in a buffer or a stream. {@link ConsumerLoop.each} doesn't need the option.
    */
   autoCommit?: boolean;
   /**
@@ -143,17 +132,14 @@ export interface ConsumerLoop<T> extends AsyncGenerator<T, void, undefined> {
    * `handle` has committed, directly or in a transaction. A commit includes all earlier messages of
    * its partition, so don't commit past a message that has failed.
    *
-   * If the topic doesn't exist, it tells `onError` once, and waits. Pass `from: "earliest"` for
-   * such a topic. Otherwise a member that starts just after the topic's creation skips its first
-   * messages.
+   * If the topic doesn't exist, it tells `onError` once, and waits.
    *
    * @returns Resolves after `client.close()` or `signal`, when the running call has ended.
    * @throws {InvalidRequestError} if the loop has no group, or has started.
    * @throws {ServerError} if no retry can succeed, for example because the topic was deleted.
    * @example
    * ```ts ignore
-   * await client.tail("orders", { group: "billing", from: "earliest" })
-   *   .each((message) => bill(message.json()));
+   * await client.tail("orders", { group: "billing" }).each((message) => bill(message.json()));
    * ```
    */
   each(handle: (value: T) => unknown): Promise<void>;
@@ -177,7 +163,7 @@ export function tail(
   name: string,
   options: TailOptions,
 ): ConsumerLoop<ReceivedMessage> {
-  const single = { ...options, name, hasBatches: false, maxMessages: 1 };
+  const single = { ...options, name, hasBatches: false, maxMessages: 1, decode: decodeBatches };
   return new Tail(deps, single).loop((messages) => messages[0]!);
 }
 
@@ -187,23 +173,44 @@ export function batches(
   name: string,
   options: BatchOptions,
 ): ConsumerLoop<ReceivedMessage[]> {
+  const loop = new Tail(deps, { ...options, name, hasBatches: true, decode: decodeBatches });
   // ⛔ Yield a copy, because the caller may empty its array. `GroupConsumer` needs the original to
   // know which messages are still being processed, and must not be committed.
-  return new Tail(deps, { ...options, name, hasBatches: true }).loop((messages) => [...messages]);
+  return loop.loop((messages) => [...messages]);
 }
 
-type LoopOptions = BatchOptions & { name: string; hasBatches: boolean };
+/** The record batches that one response has for a partition. */
+export type FetchedBatches = DecodedRange & { readonly bytes: Uint8Array };
+
+/** Like {@link tail}, but leaves the decoding to the caller, who uses a `MessageCursor`. */
+export function ranges(
+  deps: TailDeps,
+  name: string,
+  options: TailOptions,
+): ConsumerLoop<FetchedBatches> {
+  const decode = (bytes: Uint8Array, range: DecodedRange) => (
+    { messages: [{ ...range, bytes }], unreadable: [] }
+  );
+  const single = { ...options, name, hasBatches: false, maxMessages: 1, decode };
+  return new Tail(deps, single).loop(([range]) => range!);
+}
+
+type LoopOptions<M> = BatchOptions & {
+  name: string;
+  hasBatches: boolean;
+  decode(bytes: Uint8Array, range: DecodedRange): { messages: M[]; unreadable: OffsetRange[] };
+};
 
 /** The last value of the loop. `signal` aborts when the assignment changes, or the loop ends. */
-interface Yielded {
-  readonly messages: ReceivedMessage[];
+interface Yielded<M> {
+  readonly messages: M[];
   readonly signal: AbortSignal;
 }
 
 /** Owns the positions of one loop. */
-class Tail implements Loop {
+class Tail<M extends MessagePosition> implements Loop {
   readonly #deps: TailDeps;
-  readonly #options: LoopOptions;
+  readonly #options: LoopOptions<M>;
   readonly #topic: string;
   readonly #errors: LoopErrors;
   /** Aborts when the loop is to end, for any reason. */
@@ -215,18 +222,16 @@ class Tail implements Loop {
   readonly #positions: Map<number, Position> = new Map();
   #group: GroupConsumer | null = null;
   #poller: TopicPoller | null = null;
-  /** The stream library that reads the loop, if one was noticed. */
-  #reader: StreamReader | null = null;
   /** How the program consumes the loop. `null` until it has started. */
   #mode: "iterator" | "each" | null = null;
-  #yielded: Yielded | null = null;
+  #yielded: Yielded<M> | null = null;
   #isClosed = false;
   #topicId = "";
   #finishing: Promise<void> | null = null;
   #onDrained = (): void => {};
   readonly drained: Promise<void> = new Promise((resolve) => this.#onDrained = resolve);
 
-  constructor(deps: TailDeps, options: LoopOptions) {
+  constructor(deps: TailDeps, options: LoopOptions<M>) {
     this.#deps = deps;
     this.#options = { ...options, ...options.until !== undefined && { follow: false } };
     this.#topic = parseTopicPartition(options.name).topic;
@@ -240,7 +245,7 @@ class Tail implements Loop {
   }
 
   /** Returns the loop. It yields `valueOf` each batch. */
-  loop<T>(valueOf: (messages: ReceivedMessage[]) => T): ConsumerLoop<T> {
+  loop<T>(valueOf: (messages: M[]) => T): ConsumerLoop<T> {
     const commit: ConsumerLoop<T>["commit"] = async (...args) => {
       LOOP.commit.validate(args);
       if (this.#group !== null) return await this.#group.commitMessages(args.flat());
@@ -252,15 +257,14 @@ class Tail implements Loop {
       const [handle] = args;
       await this.#each(values, (messages) => handle(valueOf(messages)));
     };
-    adaptToStreams(values, { isRestartable: false, onReader: (reader) => this.#reader = reader });
-    if (this.#options.autoCommit === undefined) noticeOverlap(values, () => this.#warnOfOverlap());
+    makeObservable(values, { isRestartable: false });
     return Object.assign(values, { commit, each });
   }
 
   /** See {@link ConsumerLoop.each}. */
   async #each(
     values: AsyncIterable<unknown>,
-    handle: (messages: ReceivedMessage[]) => unknown,
+    handle: (messages: M[]) => unknown,
   ): Promise<void> {
     if (this.#options.group === undefined || this.#mode !== null) {
       throw new InvalidRequestError(
@@ -272,7 +276,7 @@ class Tail implements Loop {
     // A rebalance can interrupt the attempts, so only a success resets this count.
     let failures = 0;
     /** Returns the messages that need another attempt. */
-    const attempt = async ({ messages, signal }: Yielded): Promise<ReceivedMessage[]> => {
+    const attempt = async ({ messages, signal }: Yielded<M>): Promise<M[]> => {
       try {
         await handle(messages);
         failures = 0;
@@ -312,15 +316,16 @@ class Tail implements Loop {
     timer.cancel();
   }
 
-  async *#run<T>(valueOf: (messages: ReceivedMessage[]) => T): AsyncGenerator<T, void, undefined> {
+  async *#run<T>(valueOf: (messages: M[]) => T): AsyncGenerator<T, void, undefined> {
     const { maxMessages = BATCH_MESSAGES_DEFAULT } = this.#options;
     const { closed, links } = this.#deps.consumer;
     this.#mode ??= "iterator";
+    const { autoCommit, group: name } = this.#options;
+    if (this.#mode === "iterator" && name !== undefined) requireChoice("autoCommit", autoCommit);
     closed.throwIfAborted();
     this.#deps.workers.add(this);
     const unlinkCaller = links.link(this.#ending, [this.#options.signal]);
     try {
-      this.#maybeWarnOfReader();
       await this.#begin();
       const group = this.#group;
       while (true) {
@@ -330,7 +335,7 @@ class Tail implements Loop {
         const { signal } = polling;
         const unlink = links.link(polling, [this.#signal, assignment?.changed]);
         const poller = this.#poll(assignment?.positions ?? this.#positions.values(), signal);
-        const buffer = new FetchBuffer(maxMessages);
+        const buffer = new FetchBuffer<M>(maxMessages);
         try {
           while (buffer.isFull || await this.#fill(buffer, poller)) {
             signal.throwIfAborted();
@@ -373,24 +378,8 @@ class Tail implements Loop {
     }
   }
 
-  /** Without a group, the loop commits nothing and owns no partitions, so any reader is safe. */
-  #maybeWarnOfReader(): void {
-    const { autoCommit: value, group, name } = this.#options;
-    if (group === undefined) return;
-    const options = { name: `consumer of ${name}`, option: "autoCommit", value } as const;
-    const warning = streamWarning(this.#reader, options);
-    if (warning !== null) this.#errors.report(warning);
-  }
-
-  #warnOfOverlap(): void {
-    if (this.#group?.isAutomatic === false) return; // The program has begun to commit by itself.
-    const { group, name } = this.#options;
-    const option = group === undefined ? null : "autoCommit";
-    this.#errors.report(overlapWarning(`consumer of ${name}`, option));
-  }
-
   /** Polls until a batch is due. Returns `false` if no message is left. */
-  async #fill(buffer: FetchBuffer, poller: TopicPoller): Promise<boolean> {
+  async #fill(buffer: FetchBuffer<M>, poller: TopicPoller): Promise<boolean> {
     const { maxWaitMs = 0 } = this.#options;
     const { clock } = this.#deps;
     while (!buffer.isFull) {
@@ -399,14 +388,20 @@ class Tail implements Loop {
       const deliveries = await poller.next(waitMs);
       if (deliveries === null) break;
       for (const delivery of deliveries) {
-        const { bytes, nextOffset, position } = delivery;
-        const messages = this.#messagesOf(delivery);
+        const { bytes, position } = delivery;
+        // A response may reach beyond the end of a loop that doesn't follow the topic.
+        const nextOffset = Math.min(
+          delivery.nextOffset,
+          position.endOffset,
+          this.#untilOf(position),
+        );
+        const messages = this.#messagesOf({ ...delivery, nextOffset });
         // ⛔ If a report of skipped messages has stopped the loop, its position stays before them.
         this.#signal.throwIfAborted();
         buffer.add({
           position,
           messages,
-          nextOffset: Math.min(nextOffset, this.#untilOf(position)),
+          nextOffset,
           sizeBytes: bytes?.length ?? 0,
           receivedMs: clock.nowMs(),
         });
@@ -456,7 +451,8 @@ class Tail implements Loop {
   }
 
   async #begin(): Promise<void> {
-    const { follow = true, from = "latest", group, name, topicId } = this.#options;
+    const { follow = true, group, name, topicId } = this.#options;
+    const { from = follow && group === undefined ? "latest" : "earliest" } = this.#options;
     const isNewTopic = this.#mode === "each" && follow && await this.#awaitTopic();
     const positions = await this.#retry(async () => {
       const all = await this.#deps.consumer.offsets(name, group);
@@ -466,10 +462,15 @@ class Tail implements Loop {
       // start, because `"latest"` would skip its messages. The same goes for a topic that was
       // created while the loop waited for it.
       const hasCommits = all.some((each) => each.committedOffset !== null);
-      const start = hasCommits || isNewTopic ? "earliest" : from;
-      return all.map((listed) => {
+      const starts = await startOffsetsOf(all, {
+        consumer: this.#deps.consumer,
+        topic: this.#topic,
+        from: hasCommits || isNewTopic ? "earliest" : from,
+        signal: this.#signal,
+      });
+      return all.map((listed, index) => {
         const { committedOffset, partition } = listed;
-        const offset = committedOffset ?? startOf(start, listed);
+        const offset = committedOffset ?? starts[index]!;
         const isInRange = offset >= listed.logStartOffset &&
           offset <= (listed.lastStableOffset ?? listed.logStartOffset);
         const endOffset = follow || listed.lastStableOffset === null
@@ -583,7 +584,7 @@ class Tail implements Loop {
   };
 
   /** Decodes a delivery, and reports the messages that it skips. */
-  #messagesOf({ bytes, fetchOffset, nextOffset, position }: Delivery): ReceivedMessage[] {
+  #messagesOf({ bytes, fetchOffset, nextOffset, position }: Delivery): M[] {
     const { partition } = position;
     const offset = Math.max(fetchOffset, position.offset);
     const {
@@ -592,7 +593,8 @@ class Tail implements Loop {
     } = this.#options;
     if (nextOffset <= offset) return [];
     if (bytes !== undefined) {
-      const { messages, unreadable } = decodeBatches(bytes, { offset, partition });
+      const range = { partition, offset, endOffset: nextOffset };
+      const { messages, unreadable } = this.#options.decode(bytes, range);
       for (const range of unreadable) onUnreadable(range);
       return messages;
     }
@@ -616,14 +618,4 @@ class Tail implements Loop {
     const timeoutMs = () => follow && !this.#signal.aborted ? Infinity : graceMs;
     return this.#errors.retry(send, { timeoutMs, ...phase && { phase } });
   };
-}
-
-function startOf(from: TailStart, listed: ListedOffsets): number {
-  if (from === "earliest") return listed.logStartOffset;
-  if (typeof from === "object") return from[listed.partition] ?? listed.logStartOffset;
-  if (from !== "latest" && from >= 0) return from;
-  return Math.max(
-    listed.logStartOffset,
-    requireLastStableOffset(listed).lastStableOffset + (from === "latest" ? 0 : from),
-  );
 }

@@ -8,7 +8,7 @@
 import { type Clock, sleep } from "../world/clock.ts";
 import type { Consumer } from "./consumer.ts";
 import { isRetriable } from "./http_transport.ts";
-import type { PolledBatches, PollResponse } from "./wire/poll_response.ts";
+import type { PolledBatches, PollResponse } from "../wire/poll_response.ts";
 
 /**
  * Duration of a long poll. The client can detect a dead host only after this time. It deliberately

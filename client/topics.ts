@@ -9,7 +9,7 @@ import type { TopicOptions } from "./client_options.ts";
 import { ForbiddenError, ServerError, UnknownTopicError } from "./errors.ts";
 import type { HttpRequest } from "./http_transport.ts";
 import { bytesOf, invalidTopicError } from "./message.ts";
-import { isTopicName } from "./wire/mod.ts";
+import { isTopicName } from "../wire/mod.ts";
 import { messageOfJson, ReceivedMessage } from "./received_message.ts";
 import type { Bytes } from "./message_types.ts";
 

@@ -22,7 +22,7 @@ import {
   parseResponse,
   RequestWriter,
   TOKEN_USER,
-} from "./wire/mod.ts";
+} from "../wire/mod.ts";
 
 /** Maximum size of the response, which is `OK` or an error. */
 const RESPONSE_BYTES_MAX = 4096;

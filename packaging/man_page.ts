@@ -30,6 +30,7 @@ export const EXIT_STATUS: readonly (readonly [string, string])[] = [
   ["2", "Usage error. The command was not run."],
   ["3", "No messages are available."],
   ["4", "Outcome unknown: the response was lost, so the command may or may not have taken effect."],
+  ["141", "The reader of the output has exited, as head does."],
 ];
 
 const FILES: readonly (readonly [string, string])[] = [

@@ -16,7 +16,7 @@ const TRAILER_BYTES = 96;
 const FOLDER_NAME_AT = 32;
 const FOLDER_NAME_BYTES = 64;
 /** Must match MEMBERS_MAX in `launcher/payload.h`. */
-const MEMBERS_MAX = 128;
+const MEMBERS_MAX = 256;
 const HASH_CHARACTERS = 16;
 /** Higher levels take minutes longer, and save only 10%. */
 const ZSTD_LEVEL = 3;

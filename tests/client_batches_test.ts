@@ -4,12 +4,21 @@ import { checkProducedBatch, readMessages } from "../server/records/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
 import { encodeBatch as encodeByServer, producedBatch } from "./helpers/records/mod.ts";
 import { recordOf } from "../client/message.ts";
-import { decodeBatches, encodeBatch } from "../client/record_batch.ts";
+import { decodeBatches } from "../client/record_batch.ts";
+import { RecordWriter } from "../wire/record_writer.ts";
 import { ReceivedMessage } from "../client/mod.ts";
+
+function encodeBatch(records: ReturnType<typeof recordOf>[]): Uint8Array {
+  const writer = new RecordWriter();
+  records.forEach(({ fields, timestampMs }, offset) =>
+    writer.addFields({ offset, timestampMs }, fields)
+  );
+  return writer.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
+}
 
 const START = { offset: 0, partition: 0 };
 
-Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitrary messages", async () => {
+Deno.test("RecordWriter and decodeBatches() match the server's codec for arbitrary messages", async () => {
   const bytes = fc.option(fc.uint8Array({ maxLength: 200 }));
   const plain = { noNullPrototype: true };
   const message = fc.record({
@@ -19,8 +28,7 @@ Deno.test("encodeBatch() and decodeBatches() match the server's codec for arbitr
     headers: fc.array(fc.record({ name: fc.string({ unit: "grapheme" }), value: bytes }, plain)),
   }, plain);
   await fc.assert(fc.property(fc.array(message, { minLength: 1 }), (messages) => {
-    const producer = { producerId: 1n, epoch: 2, sequence: 3 };
-    const batch = encodeBatch(messages.map((each) => recordOf(each, 0)), producer);
+    const batch = encodeBatch(messages.map((each) => recordOf(each, 0)));
     checkProducedBatch(batch, crc32cByTables);
     const expected = messages.map((each, offset) => ({ ...each, offset }));
     assert.deepEqual([...readMessages(batch)], expected);
@@ -48,8 +56,7 @@ Deno.test("decodeBatches() reports the remainder of a corrupt batch, and tolerat
 
 Deno.test("decodeBatches() reports a message that exceeds the node's header limit", () => {
   const headers = Array(10_001).fill({ name: "", value: null });
-  const producer = { producerId: 1n, epoch: 0, sequence: 0 };
-  const batch = encodeBatch([recordOf({ value: null, headers }, 0)], producer);
+  const batch = encodeBatch([recordOf({ value: null, headers }, 0)]);
   assert.throws(() => [...readMessages(batch)], /headers/);
   assert.deepEqual(decodeBatches(batch, START).unreadable, [{ ...START, count: 1 }]);
 });

@@ -19,7 +19,7 @@ import { isWithin, unitFiles } from "./runner/test_files.ts";
 import { TestRun } from "./runner/test_run.ts";
 import { unitPhase } from "./runner/phases.ts";
 
-const PARTS = ["world", "ffi", "storage", "raft", "client", "server", "console", "cli"];
+const PARTS = ["world", "ffi", "storage", "raft", "wire", "client", "server", "console", "cli"];
 const OUTPUT = ".cache/coverage";
 
 /** The line counts of one file. */

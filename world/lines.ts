@@ -4,53 +4,152 @@
  * @module
  */
 
-import { concatBytes, copyShort } from "./bytes.ts";
+import { copyShort } from "./bytes.ts";
 
 const LINE_FEED = 0x0a;
+const CARRIAGE_RETURN = 0x0d;
+const NEWLINE: Readonly<Uint8Array> = Uint8Array.of(LINE_FEED);
+/** Text has no zero byte among this many first bytes. Compressed data and UTF-16 have one. */
+const PROBE_BYTES = 1024;
+/** A larger buffer is replaced once the line that needed it has ended. */
+const RETAINED_BYTES_MAX = 2 * 1024 * 1024;
 
-/** Options of {@link readLines}. */
+/** Options of a {@link LineReader}. */
 export interface LineOptions {
-  /** The delimiter. Default: a line feed. */
-  endByte?: number;
-  /** Maximum length of a record, in bytes. Default: no limit. */
-  lengthBytesMax?: number;
+  /**
+   * The bytes that end a record. All other bytes are then kept. Default: the input is text, whose
+   * lines end with LF or CRLF, and whose leading byte order mark is not data.
+   */
+  readonly delimiter?: Uint8Array | undefined;
+  /** Maximum length of a line, in bytes. Default: no limit. */
+  readonly lengthBytesMax?: number;
+}
+
+/** The input has a zero byte at its start, so splitting it at line feeds would give garbage. */
+export class NotTextError extends Error {
+  override readonly name = "NotTextError";
+  constructor(position: number) {
+    super(
+      `byte ${position + 1} of the input is zero, so it is not UTF-8 text: ` +
+        "decompress it if it is compressed, or convert it if it is UTF-16",
+    );
+  }
 }
 
 /**
- * Yields the lines of `source` without their line feeds. A CR before the line feed is preserved.
- * Any bytes after the last line feed form a final line. The caller owns the returned arrays.
+ * An allocation-free cursor over lines. After each {@link push}, and after {@link finish}, call
+ * `while (lines.next()) use(lines.bytes, lines.start, lines.end)`. The bytes are valid until the
+ * next push.
+ */
+export class LineReader {
+  bytes: Uint8Array = new Uint8Array(0);
+  /** Start and end of the current line in `bytes`, without its delimiter. */
+  start = 0;
+  end = 0;
+  /** The number of the current line, from 1. */
+  number = 0;
+  readonly #delimiter: Uint8Array;
+  readonly #isText: boolean;
+  readonly #lengthBytesMax: number;
+  /** `bytes` is the filled part of this buffer. */
+  #buffer: Uint8Array = this.bytes;
+  /** Start of the next line. */
+  #next = 0;
+  /** The next line's delimiter doesn't start before this position. */
+  #searched = 0;
+  #isFinished = false;
+
+  constructor({ delimiter, lengthBytesMax = Infinity }: LineOptions = {}) {
+    this.#delimiter = delimiter ?? NEWLINE;
+    this.#isText = delimiter === undefined;
+    this.#lengthBytesMax = lengthBytesMax;
+  }
+
+  /** The number of bytes after the last line. */
+  get restBytes(): number {
+    return this.bytes.length - this.#next;
+  }
+
+  /** Copies the next part of the input. @throws {NotTextError} before the first line. */
+  push(chunk: Uint8Array): void {
+    const rest = this.bytes.subarray(this.#next);
+    const length = rest.length + chunk.length;
+    const capacity = this.#buffer.length;
+    if (length > capacity || capacity > Math.max(RETAINED_BYTES_MAX, 4 * length)) {
+      this.#buffer = new Uint8Array(length + rest.length);
+      this.#buffer.set(rest);
+    } else if (this.#next > 0) this.#buffer.copyWithin(0, this.#next, this.bytes.length);
+    this.#buffer.set(chunk, rest.length);
+    this.bytes = this.#buffer.subarray(0, length);
+    this.#searched -= this.#next;
+    this.#next = 0;
+    if (!this.#isText || this.number > 0) return;
+    const zeroAt = this.bytes.subarray(0, PROBE_BYTES).indexOf(0);
+    if (zeroAt >= 0) throw new NotTextError(zeroAt);
+  }
+
+  /** Marks the end of the input. Any bytes after the last delimiter then form a final line. */
+  finish(): void {
+    this.#isFinished = true;
+  }
+
+  /**
+   * Advances to the next line. Returns false if it needs more input.
+   * @throws {RangeError} as soon as a line exceeds `lengthBytesMax`.
+   */
+  next(): boolean {
+    const { bytes } = this;
+    const found = this.#findDelimiter();
+    const hasMark = this.number === 0 && this.#isText &&
+      bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf;
+    const start = hasMark ? 3 : this.#next;
+    const end = found < 0 ? bytes.length : found;
+    if (end - start > this.#lengthBytesMax) {
+      throw new RangeError(`The line exceeds the limit of ${this.#lengthBytesMax} bytes.`);
+    }
+    if (found < 0 && (!this.#isFinished || start === end)) return false;
+    const isCrlf = this.#isText && found > start && bytes[found - 1] === CARRIAGE_RETURN;
+    this.start = start;
+    this.end = isCrlf ? end - 1 : end;
+    this.number++;
+    this.#next = found < 0 ? end : end + this.#delimiter.length;
+    this.#searched = this.#next;
+    return true;
+  }
+
+  #findDelimiter(): number {
+    const found = indexOfBytes(this.bytes, this.#delimiter, this.#searched);
+    if (found < 0) {
+      this.#searched = Math.max(this.#next, this.bytes.length - this.#delimiter.length + 1);
+    }
+    return found;
+  }
+}
+
+/** Returns the first position of `wanted` in `bytes` at or after `from`, or -1. */
+export function indexOfBytes(bytes: Uint8Array, wanted: Uint8Array, from = 0): number {
+  for (let at = bytes.indexOf(wanted[0]!, from); at >= 0; at = bytes.indexOf(wanted[0]!, at + 1)) {
+    let matched = 1;
+    while (matched < wanted.length && bytes[at + matched] === wanted[matched]) matched++;
+    if (matched === wanted.length) return at;
+  }
+  return -1;
+}
+
+/**
+ * Yields the exact bytes between the line feeds of `source`. The caller owns the returned arrays.
  *
  * @throws {RangeError} as soon as a line exceeds `lengthBytesMax`, without buffering the remainder.
  */
 export async function* readLines(
   source: AsyncIterable<Uint8Array>,
-  { endByte = LINE_FEED, lengthBytesMax = Infinity }: LineOptions = {},
+  options: Pick<LineOptions, "lengthBytesMax"> = {},
 ): AsyncGenerator<Uint8Array> {
-  let rest: Uint8Array[] = [];
-  let restBytes = 0;
+  const lines = new LineReader({ ...options, delimiter: NEWLINE });
   for await (const chunk of source) {
-    let start = 0;
-    for (let end = chunk.indexOf(endByte, start); end >= 0; end = chunk.indexOf(endByte, start)) {
-      validateLength(restBytes + end - start, lengthBytesMax);
-      if (rest.length === 0) yield copyShort(chunk.subarray(start, end));
-      else {
-        rest.push(chunk.subarray(start, end));
-        yield concatBytes(rest);
-        rest = [];
-        restBytes = 0;
-      }
-      start = end + 1;
-    }
-    if (start < chunk.length) {
-      rest.push(chunk.slice(start));
-      restBytes += chunk.length - start;
-      validateLength(restBytes, lengthBytesMax);
-    }
+    lines.push(chunk);
+    while (lines.next()) yield copyShort(lines.bytes.subarray(lines.start, lines.end));
   }
-  if (rest.length > 0) yield concatBytes(rest);
-}
-
-function validateLength(lengthBytes: number, lengthBytesMax: number): void {
-  if (lengthBytes <= lengthBytesMax) return;
-  throw new RangeError(`The line exceeds the limit of ${lengthBytesMax} bytes.`);
+  lines.finish();
+  if (lines.next()) yield lines.bytes.slice(lines.start, lines.end);
 }

@@ -1,6 +1,6 @@
-import { deepStrictEqual, rejects } from "node:assert/strict";
+import { deepStrictEqual, rejects, throws } from "node:assert/strict";
 import fc from "fast-check";
-import { readLines } from "./lines.ts";
+import { type LineOptions, LineReader, NotTextError, readLines } from "./lines.ts";
 
 async function* cut(bytes: Uint8Array, sizes: readonly number[]): AsyncGenerator<Uint8Array> {
   for (let at = 0, i = 0; at < bytes.length; i++) {
@@ -35,10 +35,8 @@ Deno.test("readLines() returns the same lines, however the stream is split", asy
   ));
 });
 
-Deno.test("readLines() supports another delimiter, and rejects an oversized record early", async () => {
+Deno.test("readLines() rejects an oversized record early", async () => {
   const source = (text: string) => cut(new TextEncoder().encode(text), [3]);
-  const records = await Array.fromAsync(readLines(source("a\nb\0\0c"), { endByte: 0 }));
-  deepStrictEqual(records.map((bytes) => new TextDecoder().decode(bytes)), ["a\nb", "", "c"]);
   await rejects(
     Array.fromAsync(readLines(source("ab\nabcdef"), { lengthBytesMax: 5 })),
     RangeError,
@@ -48,4 +46,41 @@ Deno.test("readLines() supports another delimiter, and rejects an oversized reco
     (await Array.fromAsync(readLines(source("abcde\n"), { lengthBytesMax: 5 }))).length,
     1,
   );
+});
+
+function split(text: string, size: number, options: LineOptions = {}): string[] {
+  const bytes = Buffer.from(text);
+  const reader = new LineReader(options);
+  const lines: string[] = [];
+  for (let at = 0; at < bytes.length + size; at += size) {
+    if (at < bytes.length) reader.push(bytes.subarray(at, at + size));
+    else reader.finish();
+    while (reader.next()) {
+      lines.push(`${Buffer.from(reader.bytes.subarray(reader.start, reader.end))}`);
+    }
+  }
+  return lines;
+}
+
+Deno.test("LineReader splits like a naive implementation, however the stream is cut", async () => {
+  await fc.assert(fc.property(
+    fc.string({ unit: fc.constantFrom("a", "b", "\n", "\r", "\ufeff"), maxLength: 60 }),
+    fc.constantFrom(undefined, "\n", "\r\n", "aab"),
+    fc.integer({ min: 1, max: 7 }),
+    (text, delimiter, size) => {
+      const expected = delimiter
+        ? text.split(delimiter)
+        : text.replace(/^\ufeff/, "").split(/\r?\n/);
+      if (expected.at(-1) === "") expected.pop();
+      const options = { delimiter: delimiter === undefined ? undefined : Buffer.from(delimiter) };
+      deepStrictEqual(split(text, size, options), expected);
+    },
+  ));
+});
+
+Deno.test("LineReader refuses a zero byte only at the start of a text", () => {
+  throws(() => split("a\0\nb\n", 1), NotTextError);
+  throws(() => split("a\nb\0\n", 100), NotTextError);
+  deepStrictEqual(split("a\0\n", 100, { delimiter: Buffer.from("\n") }), ["a\0"]);
+  deepStrictEqual(split(`${"a".repeat(1024)}\n\0`, 2000).at(-1), "\0");
 });

@@ -19,6 +19,7 @@ export * from "./clock.ts";
 export * from "./event_loop.ts";
 export * from "./disk.ts";
 export * from "./exact_json.ts";
+export * from "./iso_time.ts";
 export * from "./json_path.ts";
 export * from "./lines.ts";
 export * from "./linked_list.ts";

@@ -18,7 +18,7 @@ const CLIENTS = {
     return {
       send: (value) => client.produce(topic, { key: `${value.id}`, value }),
       async group(onEvent) {
-        const messages = client.tail(topic, { group: topic, from: "earliest" });
+        const messages = client.tail(topic, { group: topic, from: "earliest", autoCommit: true });
         for await (const message of messages) onEvent(message.json());
       },
       jobs: (onEvent) =>

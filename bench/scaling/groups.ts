@@ -142,7 +142,7 @@ async function measure(node: LocalNode): Promise<void> {
   const { clientPort } = node.options;
   await node.ready({ timeoutMs: READY_TIMEOUT_MS, isReady: (m) => m.current_leader !== null });
   const client = await WalrusClient.connect(node.clientAddress);
-  await client.register(TOPIC, { partitions: MEMBERS });
+  await client.createTopic(TOPIC, { partitions: MEMBERS });
   const first = await connectKafka(clientPort);
   // All clients send this request first. It starts the coordinator.
   await first.ask("FindCoordinator", 2, { key: "group-0" });

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { FrameReader, RequestWriter } from "../../client/wire/mod.ts";
+import { FrameReader, RequestWriter } from "../../wire/mod.ts";
 import { concatBytes, type Connection, parseAddress } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 

@@ -93,7 +93,7 @@ async function create(cluster: MeasuredCluster): Promise<void> {
   await client.register("one");
   showMemory(cluster, "before");
   const startMs = performance.now();
-  await client.register("many", { partitions: PARTITIONS });
+  await client.createTopic("many", { partitions: PARTITIONS });
   showSince(`${PARTITIONS} partitions created after`, startMs);
   const endMs = await writeToAll(cluster, cluster.nodes.map((_, i) => i + 1));
   showSince("… and all accepted a message after", startMs, endMs);

@@ -162,7 +162,7 @@ async function readNext(options: WorkbenchOptions): Promise<Measured[]> {
   await Promise.all(Array.from({ length: topics }, async (_, topic) => {
     while (!isOver) {
       const fromMs = performance.now();
-      if (await walrus.readNext(`${topic}`) === null) break;
+      if (await walrus.readNext(`${topic}`, { checkpoint: true }) === null) break;
       samples.push(performance.now() - fromMs);
       entries++;
     }

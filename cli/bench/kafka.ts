@@ -6,13 +6,14 @@
  */
 
 import type { ClientOptions } from "../../client/mod.ts";
-import { encodeBatch } from "../../client/record_batch.ts";
+import { RecordWriter } from "../../wire/record_writer.ts";
 import {
   decodeResponse,
   encodeRequest,
   KafkaConnection,
   type SentRequest,
 } from "../../server/protocols/kafka/client/mod.ts";
+import { crc32cByTables } from "../../storage/common/crc32c.ts";
 import { concatBytes, type Connection, getInt16, putInt32 } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import type { LoadRequest } from "./load.ts";
@@ -23,7 +24,6 @@ export const FETCH = { ...COMMON, api: "Fetch", version: 11 } as const;
 /** Position of the error code in a Produce response, excluding the topic name. */
 const ERROR_CODE_AT = 4 + 4 + 2 + 4 + 4; // correlation id, topic count, name length, partition count, partition
 const PRODUCE_TIMEOUT_MS = 30_000;
-const NO_PRODUCER = { producerId: -1n, epoch: -1, sequence: -1 } as const;
 
 /**
  * Authenticates with SASL/PLAIN if a password is set.
@@ -50,8 +50,11 @@ export function produceRequest(
   topic: string,
   { count, payload, timestampMs }: { count: number; payload: Uint8Array; timestampMs: number },
 ): LoadRequest {
-  const record = { timestampMs, fields: [null, payload] };
-  const records = encodeBatch(Array.from({ length: count }, () => record), NO_PRODUCER);
+  const writer = new RecordWriter();
+  while (writer.count < count) {
+    writer.addFields({ offset: writer.count, timestampMs }, [null, payload]);
+  }
+  const records = writer.finish({ leaderEpoch: 0, crc32c: crc32cByTables });
   const topicData = [{ name: topic, partitionData: [{ index: 0, records }] }];
   return {
     bytes: framed(encodeRequest(PRODUCE, { acks: -1, timeoutMs: PRODUCE_TIMEOUT_MS, topicData })),

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { FrameReader } from "../../client/wire/mod.ts";
+import { FrameReader } from "../../wire/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import { closedError, type LatencySink, type LoadRequest, repeated } from "./load.ts";
 import type { LoadConnection } from "./renewed_connection.ts";

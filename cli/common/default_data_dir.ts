@@ -4,7 +4,7 @@
  * @module
  */
 
-/** The default outside the container image. Until 0.4.0, it also applied in the image. */
+/** The default outside the container image. */
 export const DATA_DIR_DEFAULT = "./data";
 
 /**
@@ -12,7 +12,7 @@ export const DATA_DIR_DEFAULT = "./data";
  * then the default data directory. The image doesn't set `WALRUS_DATA_DIR`, because a node could
  * not tell that default from a directory that the user has chosen.
  */
-export const IMAGE_VOLUME_VARIABLE = "WALRUS_IMAGE_VOLUME";
+const IMAGE_VOLUME_VARIABLE = "WALRUS_IMAGE_VOLUME";
 
 /** Returns the volume in the container image, and `./data` elsewhere. */
 export function defaultDataDir(

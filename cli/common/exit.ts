@@ -19,6 +19,8 @@ export const EXIT = {
   empty: 3,
   /** The response was lost, so the command may or may not have taken effect. */
   unknown: 4,
+  /** The reader of the output has exited. Shells report a death by SIGPIPE with this code. */
+  brokenPipe: 141,
 } as const;
 
 /** The command line is invalid in a way that the parser doesn't detect. */

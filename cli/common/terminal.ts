@@ -25,6 +25,10 @@ export class OutputError extends FailureError {}
 export interface Output {
   /** Whether `out` is a terminal. */
   isTerminal: boolean;
+  /** Whether `error` is a terminal. Default: no. */
+  isErrorTerminal?: boolean;
+  /** Whether the command was given `--json`, so that `out` takes only JSON. Default: no. */
+  isJson?: boolean;
   /** Terminal width, if `out` is a terminal. */
   columns?: number;
   out(text: string): void;
@@ -42,6 +46,7 @@ export function processOutput(): Output {
   const isTerminal = Deno.stdout.isTerminal();
   return {
     isTerminal,
+    isErrorTerminal: Deno.stderr.isTerminal(),
     ...isTerminal ? { columns: screenSize().columns } : {},
     out: (text) => writeAll(Deno.stdout, encoder.encode(text)),
     outBytes: (bytes) => writeAll(Deno.stdout, bytes),

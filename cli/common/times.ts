@@ -4,21 +4,8 @@
  * @module
  */
 
-const UNITS_MS: Readonly<Record<string, number>> = {
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
-
-/**
- * Parses a duration such as `90s`, `10m`, `12h` or `7d`. Returns milliseconds, or `null` if it is
- * invalid.
- */
-export function parseDuration(text: string): number | null {
-  const [, count, unit] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  return count === undefined ? null : Number(count) * UNITS_MS[unit!]!;
-}
+import { amountOf } from "../../server/common/setting_units.ts";
+import { parseIsoTime } from "../../world/iso_time.ts";
 
 /** The formats that {@link parseTime} accepts, for help texts. */
 export const TIME_FORMS = "2h (ago), 10:30, 2026-12-20 or 2026-12-20T10:30Z";
@@ -31,14 +18,13 @@ export const TIME_FORMS = "2h (ago), 10:30, 2026-12-20 or 2026-12-20T10:30Z";
  * @returns Milliseconds since the Unix epoch, or `null` if the time is invalid or in the future.
  */
 export function parseTime(text: string, nowMs: number): number | null {
-  const agoMs = parseDuration(text.replace(/ ago$/, ""));
-  if (agoMs !== null) return Math.max(0, nowMs - agoMs);
+  const agoMs = /^\d.*[a-z]$/.test(text)
+    ? amountOf(text.replace(/ ago$/, ""), "milliseconds")
+    : NaN;
+  if (!Number.isNaN(agoMs)) return Math.max(0, nowMs - agoMs);
   const isTimeOfDay = /^\d{1,2}:\d{2}(:\d{2})?$/.test(text);
-  const [, day, time = "00:00"] = isTimeOfDay
-    ? ["", localDay(nowMs), text.replace(/^\d:/, "0$&")]
-    : /^(\d{4}-\d{2}-\d{2})(?:[ T](\d{2}:\d{2}\S*))?$/.exec(text) ?? [];
-  // Always append a time, because `Date.parse` treats a bare date as UTC.
-  const ms = day === undefined ? NaN : Date.parse(`${day}T${time}`);
+  const dated = isTimeOfDay ? `${localDay(nowMs)} ${text.replace(/^\d:/, "0$&")}` : text;
+  const ms = parseIsoTime(dated, "local");
   return ms <= nowMs ? ms : null;
 }
 

@@ -6,7 +6,7 @@
  * @module
  */
 
-import { messagesOf } from "../../server/records/mod.ts";
+import { MessageReader, type StoredRecords } from "../../server/records/mod.ts";
 import { isInternal, parsePartitionName } from "../../server/metadata/mod.ts";
 import {
   logNameOf as replicaLogNameOf,
@@ -22,15 +22,14 @@ import {
   type VisitedEntry,
 } from "../../storage/mod.ts";
 import { EXIT, type Output, type SegmentRange } from "../common/mod.ts";
-import { type FormatFlags, type MessageOutput, messagePrinter } from "../shell/message_format.ts";
+import { withProgress } from "../common/progress.ts";
+import type { PrintedMessage } from "../messages/json_lines.ts";
+import { MessagePrinter } from "../messages/printer.ts";
+import type { FormatFlags } from "../shell/message_format.ts";
 import { Outcomes, producerOf } from "./dump_outcomes.ts";
 import { JOURNAL, scanDataDirectory } from "./verify.ts";
 import { consecutiveRanges } from "../shell/show.ts";
 
-/**
- * Size of the output buffer. One system call per message would cost more than reading the message.
- */
-const WRITE_BYTES = 64 * 1024;
 const STORE_PROBLEMS: ReadonlyMap<string, string> = new Map([
   [COLD_LIST_NAME, "The index of sealed logs is corrupt"],
   [JOURNAL, "The journal is corrupt"],
@@ -58,9 +57,8 @@ export interface DumpFlags extends FormatFlags {
  * @throws {FailureError | DiskError | ForeignDirectoryError}
  */
 export async function runDump(topic: string, flags: DumpFlags, output: Output): Promise<number> {
-  const buffered = new BufferedOutput(output);
-  const print = messagePrinter(buffered, flags);
-  const counts = { count: 0, unreadable: 0, aborted: 0, undecided: 0 };
+  const printer = new RecordPrinter(output, flags);
+  const counts = { aborted: 0, undecided: 0 };
   const outcomes = new Outcomes();
   let hasTransactions = false;
   const printAll = (log: string, firstOffset: number, entry: VisitedEntry) => {
@@ -68,38 +66,39 @@ export async function runDump(topic: string, flags: DumpFlags, output: Output): 
     if (outcome !== "committed") counts[outcome] += entry.positions;
     if (outcome === "aborted" || (outcome === "undecided" && !flags.includeUndecided)) return;
     const record = { bytes: entry.bytes.subarray(entry.recordStart, entry.end), firstOffset };
-    const onUnreadable = (messages: number) => {
-      counts.unreadable += messages;
-    };
-    for (const { headers, key, timestampMs, value } of messagesOf(record, { onUnreadable })) {
-      counts.count++;
-      // Omit the offsets, because `put` assigns new ones.
-      print({ headers, key, timestampMs: timestampMs < 0 ? null : timestampMs, value });
-    }
+    const target = flags.tails ? parseTailLogName(log)?.target : parseSegmentLogName(log);
+    printer.printRecords(
+      record,
+      target ? { partition: parsePartitionName(target.partition).index } : {},
+    );
   };
   const choose = (names: readonly string[]) =>
     (flags.tails ? tailsOf : logsOf)(topic, names, flags.segments);
-  const report = await scanDataDirectory(flags.dataDir, async (scan) => {
-    // Whether a transactional batch was committed is known only from a later commit or abort
-    // marker. So the first pass prints records only up to the first transactional batch, and then
-    // collects the markers. A second pass prints the remaining records.
-    let printed = 0;
-    const take: EntryVisitor["take"] = (log, offset, entry) => {
-      hasTransactions ||= producerOf(log, entry) !== null;
-      if (hasTransactions) return outcomes.visit(log, offset, entry);
-      printed++;
-      printAll(log, offset, entry);
-    };
-    const takeControl = (payload: Uint8Array) => hasTransactions && outcomes.visitControl(payload);
-    const report = await scan({ choose, take, takeControl });
-    if (!hasTransactions || report === null) return report;
-    outcomes.finishFirstPass(report);
-    await scan({ choose, take: (...args) => --printed < 0 && printAll(...args) });
-    return report;
-  });
-  buffered.flush();
-  output.error(`${describe(topic, counts, { ...flags, report })}\n`);
-  const isComplete = counts.unreadable === 0 && report.missing.length === 0 &&
+  const print = (onProgress: EntryVisitor["onProgress"]) =>
+    scanDataDirectory(flags.dataDir, async (scan) => {
+      // Whether a transactional batch was committed is known only from a later commit or abort
+      // marker. So the first pass prints records only up to the first transactional batch, and then
+      // collects the markers. A second pass prints the remaining records.
+      let printed = 0;
+      const take: EntryVisitor["take"] = (log, offset, entry) => {
+        hasTransactions ||= producerOf(log, entry) !== null;
+        if (hasTransactions) return outcomes.visit(log, offset, entry);
+        printed++;
+        printAll(log, offset, entry);
+      };
+      const takeControl = (payload: Uint8Array) =>
+        hasTransactions && outcomes.visitControl(payload);
+      const report = await scan({ choose, take, takeControl, onProgress });
+      if (!hasTransactions || report === null) return report;
+      outcomes.finishFirstPass(report);
+      await scan({ choose, take: (...args) => --printed < 0 && printAll(...args), onProgress });
+      return report;
+    });
+  const report = await withProgress({ output, totalBytes: 0, isSilent: printer.isSilent }, print);
+  printer.flush();
+  const { count, unreadable } = printer;
+  output.error(`${describe(topic, { ...counts, count, unreadable }, { ...flags, report })}\n`);
+  const isComplete = unreadable === 0 && report.missing.length === 0 &&
     report.bad.every(({ kind }) => kind === "torn");
   return !isComplete ? EXIT.failure : report.logs.length === 0 ? EXIT.empty : EXIT.ok;
 }
@@ -215,32 +214,32 @@ function rangesOf(numbers: readonly number[]): string {
   ).join(", ");
 }
 
-/** An output that buffers many messages into one write. */
-export class BufferedOutput implements MessageOutput {
-  readonly isTerminal: boolean;
-  readonly #output: Output;
-  readonly #bytes = new Uint8Array(WRITE_BYTES);
-  #length = 0;
+/** Prints and counts the messages of stored records, for both forms of `dump`. */
+export class RecordPrinter extends MessagePrinter {
+  count = 0;
+  /** The number of messages in batches that can't be decoded. */
+  unreadable = 0;
+  /** Whether a progress bar would go unseen, or mix with the messages. */
+  readonly isSilent: boolean;
 
-  constructor(output: Output) {
-    this.#output = output;
-    this.isTerminal = output.isTerminal;
+  constructor(output: Output, flags: FormatFlags) {
+    super(output, flags);
+    this.isSilent = !output.isErrorTerminal || output.isTerminal;
   }
 
-  out(text: string): void {
-    this.outBytes(new TextEncoder().encode(text));
-  }
-
-  outBytes(bytes: Uint8Array): void {
-    if (this.#length + bytes.length > WRITE_BYTES) this.flush();
-    if (bytes.length > WRITE_BYTES) return this.#output.outBytes(bytes);
-    this.#bytes.set(bytes, this.#length);
-    this.#length += bytes.length;
-  }
-
-  flush(): void {
-    const length = this.#length;
-    this.#length = 0;
-    if (length > 0) this.#output.outBytes(this.#bytes.subarray(0, length));
+  /** @param place The partition, and whether the offsets are those of the partition. */
+  printRecords(records: StoredRecords, place: { partition?: number; hasOffsets?: boolean }): void {
+    const reader = new MessageReader(records, {
+      onUnreadable: (count) => this.unreadable += count,
+    });
+    const { hasOffsets, partition } = place;
+    const message = (): PrintedMessage => {
+      const { offset, timestampMs, ...content } = reader.message();
+      // The entries of the library have neither a partition nor a timestamp.
+      if (partition === undefined) return content;
+      const time = timestampMs < 0 ? null : timestampMs;
+      return { ...content, partition, timestampMs: time, ...hasOffsets && { offset } };
+    };
+    for (; reader.next(); this.count++) this.printView(reader, message);
   }
 }

@@ -69,7 +69,7 @@ Deno.test("runDump() prints the messages of a node's segments in order", async (
   assert.equal(text.error, "6 messages of segments 7, 9–10\n");
   assert.equal(text.code, 0);
   const json = await dump("logs", { dataDir, json: true });
-  assert.equal(json.out.split("\n")[0], `{"text":"entry 7"}`);
+  assert.equal(json.out.split("\n")[0], `{"partition":0,"timestamp_ms":-1,"text":"entry 7"}`);
   const some = await dump("logs", { dataDir, segments: segmentRange("8-9") });
   assert.deepEqual(some, {
     code: 0,
@@ -126,8 +126,8 @@ Deno.test("runDump() prints all kinds of messages, with all their fields in JSON
   assert.equal(plain.code, 1);
   const json = await dump("logs", { dataDir, json: true });
   assert.deepEqual(json.out.trim().split("\n").map((line) => JSON.parse(line)), [
-    { timestamp_ms: 1000, text: "timed" },
-    { timestamp_ms: 2000, key: "k", headers: [{ name: "h", text: "x" }], text: "v" },
+    { partition: 0, timestamp_ms: 1000, text: "timed" },
+    { partition: 0, timestamp_ms: 2000, key: "k", headers: [{ name: "h", text: "x" }], text: "v" },
   ]);
   await Deno.remove(dataDir, { recursive: true });
 });

@@ -4,7 +4,6 @@
  * @module
  */
 
-import { messagesOf } from "../../server/records/mod.ts";
 import { parsePartitionName } from "../../server/metadata/mod.ts";
 import {
   bytesOf,
@@ -20,9 +19,9 @@ import {
   wantedOf,
 } from "../../server/features/backup/restore/mod.ts";
 import { EXIT } from "../common/mod.ts";
-import { BufferedOutput } from "../inspect/dump.ts";
+import { RecordPrinter } from "../inspect/dump.ts";
 import { alignedTable } from "../shell/table.ts";
-import { type FormatFlags, messagePrinter } from "../shell/message_format.ts";
+import type { FormatFlags } from "../shell/message_format.ts";
 import type { BackupFlags, RestoreDeps, RestoreFlags } from "./types.ts";
 import {
   describeLosses,
@@ -31,7 +30,7 @@ import {
   warningsOf,
   withPlan,
 } from "./opened_backup.ts";
-import { withProgress } from "./download_progress.ts";
+import { withProgress } from "../common/progress.ts";
 import { bytesText, counted, grouped } from "../../world/units.ts";
 
 /**
@@ -128,24 +127,20 @@ export function dumpBackup(
   const { index, topic } = parsePartitionName(name);
   const { output } = deps;
   return withPlan({ ...flags, topic }, deps, async (plan) => {
-    const buffered = new BufferedOutput(output);
-    const print = messagePrinter(buffered, flags);
+    const printer = new RecordPrinter(output, flags);
     const partitions = plan.partitions.filter(({ info }) => name === topic || info.index === index);
-    let count = 0;
-    let unreadable = 0;
-    const onUnreadable = (messages: number) => {
-      unreadable += messages;
-    };
-    const holes = await readPartitions({ ...plan, partitions }, {
-      take({ info }, records) {
-        for (const message of messagesOf(records, { onUnreadable })) {
-          count++;
-          const timestampMs = message.timestampMs < 0 ? null : message.timestampMs;
-          print({ ...message, partition: info.index, timestampMs });
-        }
-      },
-    });
-    buffered.flush();
+    const totalBytes = partitions.reduce((sum, each) => sum + bytesOf(each), 0);
+    const holes = await withProgress(
+      { output, totalBytes, isSilent: printer.isSilent },
+      (onProgress) =>
+        readPartitions({ ...plan, partitions }, {
+          onProgress,
+          take: ({ info }, records) =>
+            printer.printRecords(records, { partition: info.index, hasOffsets: true }),
+        }),
+    );
+    printer.flush();
+    const { count, unreadable } = printer;
     const losses = describeLosses(plan, holes);
     if (unreadable > 0) {
       losses.push(`${unreadable} more messages are in batches that can't be decompressed\n`);

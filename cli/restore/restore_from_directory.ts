@@ -33,7 +33,7 @@ import {
 } from "../common/data_directory.ts";
 import { describeDirectory } from "./directory_report.ts";
 import { DirectorySwap } from "./directory_swap.ts";
-import { withProgress } from "./download_progress.ts";
+import { withProgress } from "../common/progress.ts";
 import { describePausedMirror } from "./opened_backup.ts";
 import { freeSpaceOf } from "./restore_into_directory.ts";
 import { oldFilesDirectoryAt } from "./start_remedy.ts";

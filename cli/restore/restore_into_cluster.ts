@@ -27,7 +27,7 @@ import {
   warningsOf,
   withPlan,
 } from "./opened_backup.ts";
-import { withProgress } from "./download_progress.ts";
+import { withProgress } from "../common/progress.ts";
 import { consumersText, sendConsumers } from "./restored_consumers.ts";
 
 /**

@@ -16,7 +16,6 @@ import {
 import { openDisk, type RealDisk } from "../../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import { defaultDataDir, describeError, EXIT, FailureError } from "../common/mod.ts";
-import { validateImageDataDir } from "../common/image_volume.ts";
 import { chownToDirectoryOwner, prepareDataDirectory, volumeOf } from "../common/data_directory.ts";
 import type { RestoreDeps, RestoreFlags } from "./types.ts";
 import {
@@ -27,7 +26,7 @@ import {
   warningsOf,
   withPlan,
 } from "./opened_backup.ts";
-import { withProgress } from "./download_progress.ts";
+import { withProgress } from "../common/progress.ts";
 import { bytesText, durationText } from "../../world/units.ts";
 
 /**
@@ -42,7 +41,6 @@ export async function restoreIntoDirectory(
   deps: RestoreDeps,
 ): Promise<number> {
   const { bucket, dataDir = defaultDataDir(), nodeId } = flags;
-  if (flags.dataDir === undefined) validateImageDataDir(undefined);
   const { output } = deps;
   const startMs = performance.now();
   await prepareDataDirectory(dataDir, []);

@@ -17,7 +17,7 @@ import { type Logger, ObjectStoreError } from "../../world/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
 import type { BootstrapRestore } from "./bootstrap_mode.ts";
 import { FailureError } from "../common/mod.ts";
-import { withProgress } from "../restore/download_progress.ts";
+import { withProgress } from "../common/progress.ts";
 import {
   describeLosses,
   describePausedMirror,

@@ -18,6 +18,7 @@ import {
   type NounFlags,
   partitionOrTopic,
   printOk,
+  printText,
   requireConfirmation,
   shellCommand,
   type ShellDeps,
@@ -217,11 +218,12 @@ function removeNodeCommand(deps: ShellDeps): Command {
         ` node ${id} will be removed after its replicas have moved: see ${nodes}`,
       );
       if (flags.acceptLoss) {
-        deps.output.out(
+        printText(
+          deps.output,
           `If it has the only copy of sealed segments, give them up with: ${deps.prefix}damage accept\n`,
         );
       }
-      deps.output.out(SECRET_ROTATION_NOTE);
+      printText(deps.output, SECRET_ROTATION_NOTE);
     });
 }
 

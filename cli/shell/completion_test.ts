@@ -16,6 +16,7 @@ const COMMANDS = promptCommands({
   },
   prefix: "",
   standardInput: null,
+  hasTimeout: () => true,
   withClient: () => Promise.resolve(),
   interruptible: () => Promise.reject(new Error("not here")),
   confirm: null,

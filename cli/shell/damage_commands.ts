@@ -21,6 +21,7 @@ import {
   type NounFlags,
   printOk,
   printTable,
+  printText,
   requireConfirmation,
   shellCommand,
   type ShellDeps,
@@ -80,7 +81,7 @@ function acceptCommand(deps: ShellDeps): Command {
       }
       // A list is limited, and a rewrite may find more damage.
       for (; lost.length > 0; lost = await awaitLost()) {
-        deps.output.out(`${lost.flatMap(linesOf).join("\n")}\n`);
+        printText(deps.output, `${lost.flatMap(linesOf).join("\n")}\n`);
         if (!yes && deps.confirm === null) {
           throw new FailureError(
             "Nothing was changed. To give this up permanently, repeat the command with --yes.",

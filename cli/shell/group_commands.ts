@@ -6,14 +6,14 @@
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { apiPath } from "../../client/api_path.ts";
-import { splitPartition } from "../../client/wire/mod.ts";
+import { splitPartition } from "../../wire/mod.ts";
 import type { Group, GroupChanges, GroupDetails } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { countText, isoTimeText, NONE } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { listOf } from "./lists.ts";
 import {
-  type JsonFlag,
+  type NounFlags,
   partitionOrTopic,
   printOk,
   printTable,
@@ -42,14 +42,13 @@ export function groupsCommand(deps: ShellDeps): Command {
       "Without a committed offset, all retained messages of a partition count.\n" +
       '"age" is the age of the first of them.',
     examples: ["groups list", "groups describe billing"],
-  }).hiddenArguments(1)
-    .addDescribeCommand({
-      summary: "Show a group's offsets, and why it lags.",
-      usage: "<group>",
-      example: "billing",
-    })
+  }).addDescribeCommand({
+    summary: "Show a group's offsets, and why it lags.",
+    usage: "<group>",
+    example: "billing",
+  })
     .option("--json", "print JSON with more details")
-    .clientAction(async (client, { json }: JsonFlag, { args: [group] }: Command) => {
+    .clientAction(async (client, { json, name: group }: NounFlags) => {
       if (group === undefined) {
         const groups = await listOf(client, "groups", { hasTrend: true });
         return printTable(deps, { groups }, {
@@ -180,10 +179,7 @@ async function deleteMatching(
     group.memberCount === 0 && regex.test(group.name) && isIdle(group)
   );
   if (dryRun) {
-    return printTable(deps, { groups }, {
-      json: false,
-      table: (_, columns) => groupsTable(groups, columns),
-    });
+    return printTable(deps, { groups }, { table: (_, columns) => groupsTable(groups, columns) });
   }
   if (!yes && deps.confirm !== null && groups.length > 0) {
     const example = printableText(groups[0]!.name);
@@ -204,7 +200,8 @@ async function deleteMatching(
       }),
     DELETE_LIMIT,
   );
-  deps.output.out(`Deleted ${counted(deleted.filter(Boolean).length, "group")}.\n`);
+  const count = deleted.filter(Boolean).length;
+  printTable(deps, { deleted: count }, { table: () => [`Deleted ${counted(count, "group")}.`] });
 }
 
 function deleteCommand(deps: ShellDeps): Command {

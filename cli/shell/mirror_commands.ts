@@ -23,6 +23,7 @@ import {
   type JsonFlag,
   printOk,
   printTable,
+  printText,
   requireConfirmation,
   type ShellCommand,
   shellCommand,
@@ -253,7 +254,9 @@ function removeCommand(deps: ShellDeps): Command {
       const { lagRecords, problems, state, topics } = await mustFind(client, name);
       // Only the mirror knows where its copies have ended.
       const unresolved = problems.filter(({ kind }) => kind === "diverged" || state === "promoted");
-      for (const { text } of unresolved) deps.output.out(`Warning: ${printableText(text)}\n`);
+      for (const { text } of unresolved) {
+        printText(deps.output, `Warning: ${printableText(text)}\n`);
+      }
       const question = () => {
         if (query === "" || topics.length === 0) {
           return unresolved.length === 0

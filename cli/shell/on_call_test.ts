@@ -95,7 +95,7 @@ testOnCall("tail --until and topics trim take a time for all partitions", async 
 testOnCall(
   "Discarded and deleted dead letters don't count, and are not redriven",
   async (cli, client) => {
-    const queue = client.queue("t", "q");
+    const queue = client.queue("t", "q", { autoAccept: true });
     const awaitCount = async (count: number) => {
       await until(
         `the queue counts ${count}`,

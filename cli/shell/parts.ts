@@ -7,7 +7,7 @@
 
 import type { Command } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
-import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../client/wire/mod.ts";
+import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../wire/mod.ts";
 import { printableJson, suggestCommand } from "../../world/mod.ts";
 import { addExamples, FailureError, type Output, UsageError } from "../common/mod.ts";
 import { SuggestingCommand } from "./unknown_command.ts";
@@ -22,6 +22,8 @@ export interface ShellDeps {
   prefix: string;
   /** `null` in the interactive shell, which reads standard input itself. */
   standardInput: (() => AsyncIterable<Uint8Array>) | null;
+  /** Whether the user has chosen a `--timeout`. */
+  hasTimeout(): boolean;
   /**
    * Runs `action` with a connected client. `action` may resolve to an exit code. If no node accepts
    * connections, retries until `connectUntilMs` (a `performance.now()` time).
@@ -59,7 +61,6 @@ type Action = Parameters<Command["action"]>[0];
 export class ShellCommand extends SuggestingCommand {
   readonly #deps: ShellDeps;
   #action: Action | null = null;
-  #hiddenArgumentCount = 0;
 
   constructor(name: string, deps: ShellDeps) {
     super(name);
@@ -74,14 +75,6 @@ export class ShellCommand extends SuggestingCommand {
   override action(action: Action): this {
     this.#action = action;
     return super.action(action);
-  }
-
-  /** Accepts arguments that the help omits. The action finds them in `command.args`. */
-  hiddenArguments(count: number): this {
-    this.#hiddenArgumentCount = count;
-    return this.allowExcessArguments(count > 0).hook("preAction", (_, command) => {
-      if (command === this && this.args.length > count) this.error("error: too many arguments");
-    });
   }
 
   /** Adds `describe`, which runs the noun's action with its arguments, and the flag `name`. */
@@ -101,8 +94,7 @@ export class ShellCommand extends SuggestingCommand {
 
   /**
    * If this command, such as `groups`, has both subcommands and an action of its own, adds a
-   * subcommand `list` (alias `ls`) that runs that action. The older forms `groups NAME` and
-   * `groups list NAME` still work, but the help omits them.
+   * subcommand `list` (alias `ls`) that runs that action.
    */
   maybeAddListCommand(): void {
     if (this.#action === null || this.commands.length === 0) return;
@@ -113,7 +105,6 @@ export class ShellCommand extends SuggestingCommand {
       examples: [`${noun} list`, `${noun} list --json`],
     }).aliases(["ls", "LS"]);
     for (const option of this.options) list.addOption(option);
-    list.hiddenArguments(this.#hiddenArgumentCount);
     this.addCommand(list.action(() => this.#runFor(list, {})));
   }
 
@@ -151,8 +142,9 @@ export function shellCommand(deps: ShellDeps, options: CommandTexts): ShellComma
 export function printTable<T>(
   { output }: Pick<ShellDeps, "output">,
   response: T,
-  { json, table }: {
-    json: boolean | undefined;
+  { json = output.isJson, table }: {
+    /** Default: whether the command or its noun was given `--json`. */
+    json?: boolean | undefined;
     table: (response: T, columns?: number) => readonly string[];
   },
 ): void {
@@ -180,9 +172,16 @@ export function selected<T>(
   throw new FailureError(`${JSON.stringify(name)} was not found. See ${list}`);
 }
 
-/** Prints `OK`, followed by optional details. */
-export function printOk(output: Output, details = ""): void {
-  output.out(`${output.paint("green", "OK")}${details}\n`);
+/** Prints `OK`, followed by optional details. With `--json`, prints an object with `fields`. */
+export function printOk(output: Output, details = "", fields: object = {}): void {
+  const json = { ok: true, ...fields, ...details !== "" && { message: details.trim() } };
+  output.out(`${output.isJson ? printableJson(json) : output.paint("green", "OK") + details}\n`);
+}
+
+/** Prints text for the user. With `--json`, it goes to stderr. */
+export function printText(output: Output, text: string): void {
+  if (output.isJson) output.error(text);
+  else output.out(text);
 }
 
 /** Parses a topic name or a partition name. @throws {UsageError} */

@@ -88,11 +88,9 @@ export function isAuthLine(line: string): boolean {
  */
 export function argumentsOf(
   command: Command,
-  { line, start, warn }: Pick<ShellDeps, "warn"> & { line: string; start: number },
+  { line, start }: { line: string; start: number },
 ): string[] {
-  if (command.name() === "put") {
-    return putArguments(line, { options: command.options, start, warn });
-  }
+  if (command.name() === "put") return putArguments(line, { options: command.options, start });
   const rest = line.slice(start).trim();
   if (command.name() === "auth" && rest !== "" && rest !== "--help") return ["--", rest];
   return splitWords(line).slice(1);

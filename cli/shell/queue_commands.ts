@@ -5,7 +5,7 @@
  */
 
 import { type Command, InvalidArgumentError } from "commander";
-import { splitPartition } from "../../client/wire/mod.ts";
+import { splitPartition } from "../../wire/mod.ts";
 import {
   messageCountText,
   purgedCountOf,
@@ -53,12 +53,11 @@ export function queuesCommand(deps: ShellDeps): Command {
     note: '"retried" and "lost" are totals since the queue was created. "lost" counts\n' +
       "messages that were deleted from the topic before they were acknowledged.",
     examples: ["queues list", "queues describe mails senders"],
-  }).hiddenArguments(2)
-    .addDescribeCommand({
-      summary: "Show a queue. One name suffices if it is unique.",
-      usage: "<topic> [queue]",
-      example: "mails senders",
-    })
+  }).addDescribeCommand({
+    summary: "Show a queue. One name suffices if it is unique.",
+    usage: "<topic> [queue]",
+    example: "mails senders",
+  })
     .option("--json", "print JSON with more details")
     .clientAction(async (client, { json, name }: NounFlags, { args: [first, second] }: Command) => {
       const describe = async (topic: string, queue: string) => {
@@ -67,12 +66,15 @@ export function queuesCommand(deps: ShellDeps): Command {
       };
       if (second !== undefined) return await describe(first!, second);
       const namesOf = (queue: Queue) => [queue.topic, queue.name];
-      const all = selected(await listOf(client, "queues"), { deps, name, namesOf, noun: "queues" });
-      if (name !== undefined && all.length === 1) {
-        return await describe(all[0]!.topic, all[0]!.name);
+      const queues = selected(await listOf(client, "queues"), {
+        deps,
+        name,
+        namesOf,
+        noun: "queues",
+      });
+      if (name !== undefined && queues.length === 1) {
+        return await describe(queues[0]!.topic, queues[0]!.name);
       }
-      const ofTopic = all.filter((each) => each.topic === (first ?? each.topic));
-      const queues = ofTopic.length > 0 ? ofTopic : all.filter((each) => each.name === first);
       printTable(deps, { queues }, { json, table: (_, columns) => queuesTable(queues, columns) });
     })
     .addCommand(setCommand(deps))

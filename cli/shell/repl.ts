@@ -8,7 +8,7 @@ import * as readline from "node:readline";
 import process from "node:process";
 import { Command, CommanderError } from "commander";
 import type { WalrusClient } from "../../client/mod.ts";
-import { isTopicName } from "../../client/wire/mod.ts";
+import { isTopicName } from "../../wire/mod.ts";
 import type { TopicPage } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import {
@@ -126,6 +126,7 @@ class ReplSession {
       output,
       prefix: "",
       standardInput: null,
+      hasTimeout: () => true,
       withClient: async (action) => {
         await withTopicHint(this.#client, () => action(this.#client));
       },
@@ -201,13 +202,14 @@ class ReplSession {
   async #handleLine(line: string): Promise<void> {
     try {
       if (line.trim() === "") return;
+      this.#output.isJson = false;
       const { text: name, end } = requireWord(line, line.search(/\S/));
       const words = line.slice(end).trim().split(/\s+/, 1);
       const command = requireCommand(this.#commands(), [name, ...words]);
       const root = new Command(SHELL_ROOT_NAME).exitOverride().helpCommand(false).addCommand(
         command,
       );
-      const args = argumentsOf(command, { line, start: end, warn: this.#deps.warn });
+      const args = argumentsOf(command, { line, start: end });
       await root.parseAsync([command.name(), ...args], { from: "user" });
       this.#cacheTopic(command, words[0]);
     } catch (error) {

@@ -136,7 +136,7 @@ test("walrus cli on a terminal has completion, help, error messages and history"
     await first.shows("1 ");
     await first.type("\x15");
     await first.type("help tail\r");
-    await first.shows("tail logs --from earliest");
+    await first.shows("tail logs --no-follow");
     await first.shows("walrus> ");
     await first.type("\x04"); // Ctrl-D
     strictEqual(await first.exitCode(), 0);

@@ -43,7 +43,7 @@ Deno.test("walrus cli stops a script when its output pipe is closed", async () =
     child.status,
     new Response(child.stderr).text(),
   ]);
-  deepStrictEqual([code, said], [1, ""]);
+  deepStrictEqual([code, said], [141, ""]);
   strictEqual(standIn.node.topics.get("t")!.cursor, 1);
 });
 
@@ -86,30 +86,34 @@ Deno.test("the shell stores a message as typed, unless it is one quoted string",
     'msg="curl -k x"',
     "ls -l - -0.5 -- x",
     "C:\\new",
+    "curl -k example.com --key a -h",
+    '"a  \\"b\\""',
+    "x".repeat(900_000),
   ];
   const cases = [
     ...verbatim.map((text) => [text, `|${text}`]),
-    ['"a  \\"b\\""', '|a  "b"'],
+    [String.raw`"C:\data\new \u00e9"`, String.raw`|C:\data\new \u00e9`],
     [`'"a"'`, '|"a"'],
     ['""', "|"],
     ['"-"', "|-"],
     ["-- curl -k x", "|curl -k x"],
-    ["it's --key 'a b'", "a b|it's"],
-    ['-ka "-x"', "a|-x"],
-    ["x --key=a y", "a|x y"],
+    ["--key 'a b' it's", "a b|it's"],
+    ['-k a "-x"', "a|-x"],
+    ["--key=a x y", "a|x y"],
   ];
   const { out, errors } = await runScript(node.address, [
     "register t",
     ...cases.map(([typed]) => `PUT t ${typed}`),
-    "put t x --kye a",
-    "put t x --key",
+    "put t -kill me",
+    "put t --kye a x",
+    "put t --key",
     "put t -",
     'tail t --from earliest --no-follow --format "%k|%s\\n"',
   ]);
   deepStrictEqual(out.slice(1 + cases.length), cases.map(([, stored]) => stored), errors.join());
   match(
     errors.join("\n"),
-    /^NOTE Words.*\nERR unknown option.*\nERR .*missing.*\nERR .*standard input.*$/,
+    /^ERR -kill may be a flag.*\nERR unknown option.*\nERR .*missing.*\nERR .*standard input.*$/,
   );
 });
 
@@ -127,17 +131,4 @@ Deno.test("the shell shows its equivalent of a redis-cli command", async () => {
     errors.map((line) => /Did you mean (.*)\?/.exec(line)?.[1]),
     Object.values(guesses),
   );
-});
-
-Deno.test("the shell reports words of a message that it takes for flags", async () => {
-  await using node = await startTestNode();
-  const { out, errors } = await runScript(node.address, [
-    "register t",
-    "put t df -h",
-    "put t pkill -kill",
-    "put t x -- -k y",
-    "tail t --from earliest --no-follow",
-  ]);
-  deepStrictEqual(out.slice(3), ["pkill", "x -- -k y"]);
-  match(errors.join("\n"), /^ERR To store -h.*\nNOTE Words.*$/);
 });

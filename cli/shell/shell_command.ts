@@ -91,6 +91,7 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     output,
     prefix: "walrus cli ",
     standardInput: () => Deno.stdin.readable,
+    hasTimeout: () => shell.getOptionValueSource("timeout") !== "default",
     withClient,
     interruptible: interruptibleBySignals,
     confirm: Deno.stdin.isTerminal() ? (question) => confirmAtTerminal(output, question) : null,

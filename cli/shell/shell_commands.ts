@@ -9,7 +9,7 @@ import { clusterCommands } from "./cluster_commands.ts";
 import { groupsCommand } from "./group_commands.ts";
 import { messageCommands } from "./message_commands.ts";
 import { mirrorCommand } from "./mirror_commands.ts";
-import { ShellCommand, type ShellDeps } from "./parts.ts";
+import { type JsonFlag, ShellCommand, type ShellDeps } from "./parts.ts";
 import { queuesCommand } from "./queue_commands.ts";
 import { registerCommand, topicsCommand } from "./topic_commands.ts";
 import { transactionsCommand } from "./transaction_commands.ts";
@@ -22,6 +22,7 @@ import { clientsCommand } from "./clients_command.ts";
  * parsed.
  */
 export function shellCommands(deps: ShellDeps): Command[] {
+  const { output } = deps;
   const commands = [
     registerCommand(deps),
     ...messageCommands(deps),
@@ -37,6 +38,10 @@ export function shellCommands(deps: ShellDeps): Command[] {
   ];
   for (const command of commands) {
     if (command instanceof ShellCommand) command.maybeAddListCommand();
+    // A noun such as `topics` accepts --json for all its subcommands.
+    command.hook("preAction", (_, action) => {
+      output.isJson = action.optsWithGlobals<JsonFlag>().json === true;
+    });
   }
   return commands;
 }

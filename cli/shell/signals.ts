@@ -10,15 +10,16 @@ import { untilAborted } from "../../world/mod.ts";
 const SIGNALS: readonly Deno.Signal[] = ["SIGINT", "SIGTERM"];
 
 /**
- * Runs `action`. The first SIGINT or SIGTERM aborts `action`, and the second terminates the
- * process. Pressing `key` also aborts `action`, if standard input and output are both terminals.
+ * Runs `action`. The first SIGINT, SIGTERM or SIGHUP aborts `action`, and the second terminates
+ * the process. Pressing `key` also aborts `action`, if standard input and output are both
+ * terminals.
  */
 export async function interruptibleBySignals<T>(
   action: Interruptible<T>,
   { key }: { key?: string } = {},
 ): Promise<T> {
   const controller = new AbortController();
-  const signals = Deno.build.os === "windows" ? SIGNALS.slice(0, 1) : SIGNALS;
+  const signals = Deno.build.os === "windows" ? SIGNALS.slice(0, 1) : [...SIGNALS, ...hangUp()];
   const removeListeners = () =>
     signals.forEach((signal) => Deno.removeSignalListener(signal, stop));
   const stop = () => {
@@ -35,6 +36,16 @@ export async function interruptibleBySignals<T>(
   } finally {
     if (readsKeys) Deno.stdin.setRaw(false);
     if (!controller.signal.aborted) removeListeners();
+  }
+}
+
+/** Returns SIGHUP, unless the process may be ignoring it: a listener would undo `nohup`. */
+function hangUp(): Deno.Signal[] {
+  try {
+    const [, mask] = /^SigIgn:\s*(\w+)/m.exec(Deno.readTextFileSync("/proc/self/status"))!;
+    return BigInt(`0x${mask}`) & 1n ? [] : ["SIGHUP"];
+  } catch {
+    return [];
   }
 }
 

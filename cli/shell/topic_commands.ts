@@ -6,6 +6,7 @@
 
 import type { Command } from "commander";
 import { ForbiddenError, UnknownTopicError } from "../../client/errors.ts";
+import { INTERNALS } from "../../client/internals.ts";
 import type { TopicOptions, WalrusClient } from "../../client/mod.ts";
 import { compressionWarningOf } from "../../server/common/compression_warning.ts";
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
@@ -52,7 +53,8 @@ export function topicsCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "topics",
     summary: "List, create, describe, alter and delete topics.",
-    note: '"get lag" is the number of messages that get has not returned yet. For consumer\n' +
+    note: '"messages" counts offsets. For an exact count, use tail --count-only.\n' +
+      '"get lag" is the number of messages that get has not returned yet. For consumer\n' +
       "group lag, see groups list.",
     examples: ["topics list", "topics describe orders"],
   }).option("--json", "print JSON with more details")
@@ -94,13 +96,27 @@ export function registerCommand(deps: ShellDeps): Command {
         if (settings.length > 0) {
           flags.config = { ...Object.fromEntries(settings), ...flags.config };
         }
-        const { config = {}, yes: _, ...options } = flags;
+        const argument = registerArgumentOf(flags);
         await confirmRegister(client, { ...flags, deps, topic });
-        await client.register(topic, { ...options, settings: config });
+        await client[INTERNALS].register(topic, argument);
         maybeWarnOfCompression(deps, flags.config?.[COMPRESSION]);
         printOk(deps.output);
       },
     );
+}
+
+/** Returns the settings as `REGISTER` takes them. @throws {UsageError} */
+function registerArgumentOf({ config, partitions, replicationFactor }: CreateFlags): string {
+  const all = { partitions, "replication.factor": replicationFactor, ...config };
+  const words = Object.entries(all).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${value}`
+  );
+  // A node splits the request at spaces, so it would apply a second setting.
+  const ambiguous = words.find((word) => /=.*\s.*=/s.test(word));
+  if (ambiguous === undefined) return words.join(" ");
+  throw new UsageError(
+    `Invalid setting ${JSON.stringify(ambiguous.trim())}: specify each setting separately.`,
+  );
 }
 
 /**
@@ -275,7 +291,10 @@ function deleteCommand(deps: ShellDeps): Command {
     .clientAction(async (client, topic: string, { yes }: YesFlag) => {
       const { id, isCompacted, messageCount } = await client.http<TopicDetails>(
         `GET /v1/topics/${topic}`,
-      );
+      ).catch((error) => {
+        if (!(error instanceof UnknownTopicError)) throw error;
+        throw new UnknownTopicError(`unknown topic ${topic}: nothing was deleted`);
+      });
       // The message count is unknown if a partition has no leader, but the topic can still be
       // deleted.
       const count = messageCountText({ count: messageCount, isUpperBound: isCompacted });

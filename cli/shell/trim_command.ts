@@ -7,7 +7,7 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { isRetriable } from "../../client/http_transport.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import { splitPartition } from "../../client/wire/mod.ts";
+import { splitPartition } from "../../wire/mod.ts";
 import { messageCountText } from "../../server/common/message_count.ts";
 import type { TopicDetails, TrimChanges } from "../../server/protocols/http/api.ts";
 import { grouped } from "../../world/units.ts";
@@ -87,8 +87,7 @@ async function trimWithPreview(
   const rows = changes.map((
     { from, partition, to },
   ) => [`${topic}/${partition}`, ...[from, to, to - from].map(grouped)]);
-  printTable(deps, changes, {
-    json: false,
+  printTable(deps, { changes }, {
     table: (_, columns) => alignedTable(["partition", ...counts], rows, { columns, right: counts }),
   });
   for (const warning of warnings) deps.warn(warning);
@@ -109,7 +108,7 @@ async function trimWithPreview(
       })),
     });
   }
-  printOk(deps.output, ` ${messages} deleted`);
+  if (!deps.output.isJson) printOk(deps.output, ` ${messages} deleted`);
 }
 
 /** Names the groups and queues that a deletion would harm. It never prevents the deletion. */

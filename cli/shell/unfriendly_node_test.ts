@@ -5,7 +5,7 @@ import {
   parseRequest,
   Request,
   ResponseWriter,
-} from "../../client/wire/mod.ts";
+} from "../../wire/mod.ts";
 import { concatBytes, type Connection, formatAddress, isHttpRequest } from "../../world/mod.ts";
 import { RealNetwork } from "../../world/real/mod.ts";
 import { producedBatch } from "../../tests/helpers/records/mod.ts";
@@ -183,7 +183,7 @@ const COMMANDS = [
   "topics delete t --yes",
   "topics trim t 1",
   "groups",
-  "groups g",
+  "groups describe g",
   "groups --json",
   "queues dead-letters t q",
   "topics replication t",

@@ -40,7 +40,7 @@ import {
   USER_NAME_RULE,
 } from "../../server/common/acls.ts";
 import { counted } from "../../world/units.ts";
-import { openFile } from "./put_source.ts";
+import { openFile } from "../common/input_file.ts";
 import { apiPath } from "../../client/api_path.ts";
 
 /** The flag value that removes a quota limit. */
@@ -478,7 +478,7 @@ async function newPassword(
   { newPasswordFile: file }: PasswordFlags,
   { promptSecret, standardInput }: ShellDeps,
 ): Promise<string> {
-  if (file !== undefined) return await firstLineOf(await openFile(file), file);
+  if (file !== undefined) return await firstLineOf((await openFile(file)).chunks, file);
   if (promptSecret !== null) {
     const password = await promptSecret(`New password for ${name}: `);
     if (password === "") throw new FailureError("The password is empty. Nothing was changed.");

@@ -50,7 +50,7 @@ export function requireWord(line: string, start: number): { text: string; end: n
  * Returns the index after the bracket that matches the one at `start`, or `start` if there is no
  * such pair.
  */
-export function endOfJson(line: string, start: number): number {
+function endOfJson(line: string, start: number): number {
   if (line[start] !== "{" && line[start] !== "[") return start;
   let depth = 0;
   for (const { 0: token, index } of line.slice(start).matchAll(/"(?:[^"\\]|\\.)*"|[{}[\]]/g)) {

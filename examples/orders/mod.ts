@@ -38,7 +38,7 @@ export async function statusOf(client: WalrusClient, id: string): Promise<Status
 
 /** A consumer group. However many copies run, each order gets exactly one payment job. */
 export async function acceptOrders(client: WalrusClient): Promise<void> {
-  await client.tail("orders", { group: "checkout", from: "earliest" }).each(async (message) => {
+  await client.tail("orders", { group: "checkout" }).each(async (message) => {
     const order = message.json<Order>();
     await client.transaction((transaction) => {
       transaction.put("status", { key: order.id, value: { ...order, state: "accepted" } });

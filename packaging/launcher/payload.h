@@ -25,7 +25,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define MEMBERS_MAX 128
+#define MEMBERS_MAX 256
 #define MEMBER_NAME_BYTES 48
 #define FOLDER_NAME_BYTES 64
 

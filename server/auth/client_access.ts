@@ -4,7 +4,7 @@
  * @module
  */
 
-import { CERTIFICATE_MARKER } from "../../client/wire/mod.ts";
+import { CERTIFICATE_MARKER } from "../../wire/mod.ts";
 import { type Connection, errorMessage, hostOf, networkOf } from "../../world/mod.ts";
 import type { Broker } from "../broker/mod.ts";
 import {

@@ -56,7 +56,7 @@ import type { EpochEnd } from "../metadata/mod.ts";
 import type { FinalizedUpgrade, RotatedSecret } from "../cluster/membership/mod.ts";
 import type { MetricTable } from "../metrics/mod.ts";
 import type { MovedBackup, RestorePointName } from "../features/backup/mod.ts";
-import type { NodeMetrics, TopicState } from "../../client/wire/report_types.ts";
+import type { NodeMetrics, TopicState } from "../../wire/report_types.ts";
 import type { OffsetRecordKey } from "../features/groups/offsets/mod.ts";
 import type {
   OneShotTransaction,

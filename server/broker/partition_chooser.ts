@@ -5,7 +5,7 @@
  * @module
  */
 
-import { partitionOfKey } from "../../client/wire/mod.ts";
+import { partitionOfKey } from "../../wire/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import { PartitionRequiredError } from "../common/mod.ts";
 import { canonicalName, type MetadataState, type TopicInfo } from "../metadata/mod.ts";

@@ -6,7 +6,7 @@
 
 import { isLoopback } from "../../world/mod.ts";
 
-export { TOKEN_USER } from "../../client/wire/mod.ts";
+export { TOKEN_USER } from "../../wire/mod.ts";
 
 /** Maximum length of a token, in bytes. */
 export const TOKEN_BYTES_MAX = 16 * 1024;

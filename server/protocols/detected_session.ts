@@ -6,7 +6,7 @@
  */
 
 import { admitConnection, NetworkError } from "../../world/mod.ts";
-import { CLOSING_SUFFIX, ResponseWriter } from "../../client/wire/mod.ts";
+import { CLOSING_SUFFIX, ResponseWriter } from "../../wire/mod.ts";
 import { limitResponse } from "./limit_response.ts";
 import { mayAwaitResponse, type Protocol, protocolOf } from "./protocol.ts";
 import {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { RequestWriter } from "../../client/wire/mod.ts";
+import { RequestWriter } from "../../wire/mod.ts";
 import { type Protocol, protocolOf } from "./protocol.ts";
 
 const MAX_FRAME_BYTES = 16 * 1024 * 1024;

@@ -4,7 +4,7 @@
  * connection.
  */
 import assert from "node:assert/strict";
-import { FrameWriter } from "../../client/wire/mod.ts";
+import { FrameWriter } from "../../wire/mod.ts";
 import { crc32cByTables, DiskFullError } from "../../storage/mod.ts";
 import {
   type Clock,

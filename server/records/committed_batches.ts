@@ -6,19 +6,12 @@
  * @module
  */
 
+import { withRecords } from "../../wire/batch_header.ts";
 import { type Crc32c, RecordReader } from "../../storage/mod.ts";
 import { concatBytes } from "../../world/mod.ts";
 import { decompressRecords } from "./codecs.ts";
 import type { StoredRecords } from "./message_reader.ts";
-import {
-  assignBatch,
-  BATCH_HEADER_BYTES,
-  codecOf,
-  decodeBatchHeader,
-  finishBatch,
-  RecordBatchError,
-  setCodec,
-} from "./record_batch.ts";
+import { assignBatch, codecOf, decodeBatchHeader, RecordBatchError } from "./record_batch.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
 
 /** Options of {@link committedBatchesOf}. */
@@ -75,10 +68,8 @@ function decompress(batch: Uint8Array, { crc32c, decompression }: BatchReadOptio
   const startMs = decompression.nowMs();
   let plain = batch;
   try {
-    const records = decompressRecords(header.codec, batch.subarray(BATCH_HEADER_BYTES));
-    plain = concatBytes([batch.subarray(0, BATCH_HEADER_BYTES), records]);
-    setCodec(plain, "none");
-    finishBatch(plain, { ...header, at: 0, end: plain.length }, crc32c);
+    const convert = (records: Uint8Array) => decompressRecords(header.codec, records);
+    plain = withRecords(batch, { codec: "none", convert, crc32c });
   } catch (error) {
     if (!(error instanceof RecordBatchError)) throw error;
     decompression.unreadable += header.recordCount;

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { putSigned, signedBytes } from "../../client/wire/varint.ts";
+import { putSigned, signedBytes } from "../../wire/varint.ts";
 import type { Crc32c } from "../../storage/mod.ts";
 import { assertLocal } from "../../world/mod.ts";
 import { compressRecords } from "./codecs.ts";

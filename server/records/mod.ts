@@ -4,7 +4,7 @@
  *
  * - Formats: `record_batch.ts` (batch header), `records.ts` (records), `marker.ts` (transaction
  *   marker) and `codecs.ts` (compression). `message.ts` is the protocol-independent message type.
- * - Writing: `batch_writer.ts` is the general-purpose encoder, and `value_batches.ts` is the fast
+ * - Writing: `batch_writer.ts` extends the encoder of `wire/`, and `value_batches.ts` is the fast
  *   path for `PUT`. `filtered_batch.ts` builds a batch from the messages that compaction retains or
  *   a worker acquires.
  * - Reading: `message_reader.ts` iterates over messages. `kafka_records.ts` builds responses for
@@ -14,7 +14,7 @@
  *
  * Decoders throw only typed errors, even on malformed input.
  *
- * Uses `world/`, the record format of `storage/`, `client/wire/`, and `server/common/`.
+ * Uses `world/`, the record format of `storage/`, `wire/`, and `server/common/`.
  *
  * @module
  */

@@ -1,29 +1,33 @@
 /**
- * The header of a record batch (Kafka message format v2). A batch is the unit that producers send,
- * and it is stored and served unchanged.
- *
- * | at | field                  | bytes | notes                                                              |
- * | -- | ---------------------- | ----- | ------------------------------------------------------------------ |
- * | 0  | base offset            | 8     | assigned by the leader; until then, see {@link setSequenceHint}    |
- * | 8  | length                 | 4     | size of the following fields                                       |
- * | 12 | partition leader epoch | 4     | assigned by the leader; until then, see {@link setWriterTag}       |
- * | 16 | magic                  | 1     | format version: 2. Older formats have it at the same position      |
- * | 17 | CRC-32C                | 4     | covers the following fields                                        |
- * | 21 | attributes             | 2     | bits 0–2 codec, 3 log append time, 4 transactional, 5 control      |
- * | 23 | last offset delta      | 4     |                                                                    |
- * | 27 | base timestamp         | 8     | milliseconds since the Unix epoch                                  |
- * | 35 | max timestamp          | 8     |                                                                    |
- * | 43 | producer id            | 8     | -1: not idempotent                                                 |
- * | 51 | producer epoch         | 2     |                                                                    |
- * | 53 | base sequence          | 4     |                                                                    |
- * | 57 | record count           | 4     |                                                                    |
- * | 61 | records                |       | compressed if the attributes specify a codec (records.ts)          |
+ * Decodes, validates and updates the header of a record batch. A batch is the unit that producers
+ * send, and it is stored and served unchanged. `batch_header.ts` has the layout.
  *
  * @module
  */
 
 import {
-  asBigInt64,
+  APPEND_TIME_BIT,
+  BASE_SEQUENCE_AT,
+  BASE_TIMESTAMP_AT,
+  BATCH_HEADER_BYTES,
+  BATCH_HEADERS_MAX,
+  type Codec,
+  CODEC_AT,
+  CODECS,
+  CONTROL_BIT,
+  CRC_AT,
+  CRC_BEGIN,
+  HEADERS_MAX,
+  LENGTH_END,
+  MAGIC,
+  MAGIC_AT,
+  MAX_TIMESTAMP_AT,
+  NO_PRODUCER,
+  PRODUCER_ID_AT,
+  RECORD_COUNT_AT,
+  TRANSACTIONAL_BIT,
+} from "../../wire/batch_header.ts";
+import {
   getInt16,
   getInt32,
   getInt64,
@@ -36,36 +40,21 @@ import {
 import { BATCH_MESSAGES_MAX, type Crc32c } from "../../storage/mod.ts";
 import { RejectedError } from "../common/mod.ts";
 
-/** Size of the batch header. */
-export const BATCH_HEADER_BYTES = 61;
-/** Size of the base offset and length fields, which the length field excludes. */
-const LENGTH_END = 12;
-const MAGIC_AT = 16;
-const MAGIC = 2;
-const CRC_AT = 17;
-const CRC_BEGIN = 21;
-const CODEC_AT = 22;
-const APPEND_TIME_BIT = 8;
-const TRANSACTIONAL_BIT = 16;
-const CONTROL_BIT = 32;
-const BASE_TIMESTAMP_AT = 27;
-const MAX_TIMESTAMP_AT = 35;
-const PRODUCER_ID_AT = 43;
-const BASE_SEQUENCE_AT = 53;
-const RECORD_COUNT_AT = 57;
+export {
+  assignBatch,
+  BATCH_HEADER_BYTES,
+  type BatchProducer,
+  type Codec,
+  CODECS,
+  encodeBatchHeader,
+  finishBatch,
+  NO_PRODUCER,
+  SEQUENCE_MODULUS,
+  setCodec,
+} from "../../wire/batch_header.ts";
+
 /** Minimum size of a record: seven one-byte fields. */
 const RECORD_BYTES_MIN = 7;
-/**
- * Maximum number of headers per message. A decoded header uses many times its encoded size, so the
- * request size limit alone does not bound the memory.
- */
-const HEADERS_MAX = 10_000;
-/**
- * Maximum number of headers per batch. A few kilobytes can decompress to millions of headers. A
- * producer that fills 16 MiB with messages of ten headers stays below this limit.
- */
-const BATCH_HEADERS_MAX = 1_000_000;
-
 /**
  * A reserved producer epoch that marks the batches that the server writes for queues: dead letters,
  * and messages that are returned from a dead-letter topic (redriven). ⛔ Clients must not use it
@@ -74,12 +63,6 @@ const BATCH_HEADERS_MAX = 1_000_000;
  * or make a real dead letter look like a duplicate.
  */
 export const SERVER_EPOCH = 32_767;
-
-/** The compression codecs, indexed by their id in the attributes. */
-export const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"] as const;
-
-/** The compression codec of a batch. */
-export type Codec = typeof CODECS[number];
 
 /** A decoded batch header. */
 export interface BatchHeader {
@@ -252,11 +235,6 @@ export function baseSequenceOf(batch: Uint8Array): number {
   return getInt32(batch, BASE_SEQUENCE_AT);
 }
 
-/** Sets the codec in a batch header. The caller must recompute the checksum. */
-export function setCodec(batch: Uint8Array, codec: Codec): void {
-  batch[CODEC_AT] = batch[CODEC_AT]! & ~7 | CODECS.indexOf(codec);
-}
-
 /** Returns the record count of a validated batch. */
 export function recordCountOf(batch: Uint8Array): number {
   return getInt32(batch, RECORD_COUNT_AT);
@@ -406,18 +384,6 @@ export function intactBatchHeader(bytes: Uint8Array, crc32c: Crc32c): BatchHeade
 }
 
 /**
- * Sets the base offset and leader epoch of the batch at `at`. The checksum doesn't cover these
- * fields.
- */
-export function assignBatch(
-  bytes: Uint8Array,
-  { baseOffset, leaderEpoch, at = 0 }: { baseOffset: number; leaderEpoch: number; at?: number },
-): void {
-  putInt64(bytes, at, baseOffset);
-  putInt32(bytes, at + LENGTH_END, leaderEpoch);
-}
-
-/**
  * Sets the log append time of the batch in `bytes[at, end)`. Only the header and its checksum
  * change.
  */
@@ -436,58 +402,6 @@ export function setMaxTimestamp(batch: Uint8Array, timestampMs: number, crc32c: 
   putInt32(batch, CRC_AT, wrapInt32(crc32c(batch, CRC_BEGIN, batch.length, 0)));
 }
 
-/** The producer fields of a batch: id, epoch and base sequence. */
-export type BatchProducer =
-  & Pick<BatchHeader, "producerId" | "producerEpoch" | "baseSequence">
-  & Partial<Pick<BatchHeader, "isTransactional" | "isControl">>;
-
-/** The number of distinct sequence numbers. They wrap to 0 after 2^31 − 1. */
-export const SEQUENCE_MODULUS: number = 2 ** 31;
-
-/** The producer fields of a non-idempotent batch. */
-export const NO_PRODUCER: Readonly<BatchProducer> = {
-  producerId: -1n,
-  producerEpoch: -1,
-  baseSequence: -1,
-};
-
-/** The header fields that the caller of {@link encodeBatchHeader} provides. */
-export interface PlainBatchHeader extends
-  BatchProducer,
-  Pick<
-    BatchHeader,
-    | "baseOffset"
-    | "leaderEpoch"
-    | "lastOffsetDelta"
-    | "baseTimestampMs"
-    | "maxTimestampMs"
-    | "recordCount"
-  > {}
-
-/**
- * Writes the header of an uncompressed batch. The records must already be in place, for the
- * checksum.
- */
-export function encodeBatchHeader(
-  batch: Uint8Array,
-  header: PlainBatchHeader,
-  crc32c: Crc32c,
-): void {
-  assignBatch(batch, header);
-  batch[MAGIC_AT] = MAGIC;
-  const attributes = (header.isTransactional ? TRANSACTIONAL_BIT : 0) |
-    (header.isControl ? CONTROL_BIT : 0);
-  putInt16(batch, CRC_BEGIN, attributes);
-  putInt64(batch, BASE_TIMESTAMP_AT, header.baseTimestampMs);
-  new DataView(batch.buffer, batch.byteOffset + PRODUCER_ID_AT, 8).setBigInt64(
-    0,
-    asBigInt64(header.producerId),
-  );
-  putInt16(batch, 51, header.producerEpoch);
-  putInt32(batch, BASE_SEQUENCE_AT, header.baseSequence);
-  finishBatch(batch, { ...header, at: 0, end: batch.length }, crc32c);
-}
-
 /**
  * Clears the producer fields and the transactional flag of a batch. The caller must recompute the
  * checksum. The producer epoch {@link SERVER_EPOCH} is retained, because it marks the batches that
@@ -500,22 +414,4 @@ export function clearProducerFields(batch: Uint8Array): void {
   batch[CODEC_AT]! &= ~TRANSACTIONAL_BIT;
   batch.fill(0xff, PRODUCER_ID_AT, RECORD_COUNT_AT);
   if (isFromServer) putInt16(batch, 51, SERVER_EPOCH);
-}
-
-/**
- * Writes the header fields that depend on the records, including the checksum, for the batch in
- * `bytes[at, end)`.
- */
-export function finishBatch(
-  bytes: Uint8Array,
-  { at, end, lastOffsetDelta, maxTimestampMs, recordCount }:
-    & Pick<PlainBatchHeader, "lastOffsetDelta" | "maxTimestampMs" | "recordCount">
-    & { at: number; end: number },
-  crc32c: Crc32c,
-): void {
-  putInt32(bytes, at + 8, end - at - LENGTH_END);
-  putInt32(bytes, at + 23, lastOffsetDelta);
-  putInt64(bytes, at + MAX_TIMESTAMP_AT, maxTimestampMs);
-  putInt32(bytes, at + RECORD_COUNT_AT, recordCount);
-  putInt32(bytes, at + CRC_AT, wrapInt32(crc32c(bytes, at + CRC_BEGIN, end, 0)));
 }

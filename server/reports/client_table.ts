@@ -8,7 +8,7 @@
  */
 
 import type { Clock } from "../../world/mod.ts";
-import { isTopicName } from "../../client/wire/mod.ts";
+import { isTopicName } from "../../wire/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 
 /** Rates cover the current window and the previous one. */

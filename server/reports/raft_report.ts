@@ -13,7 +13,7 @@
  * @module
  */
 
-import type { NodeMetrics } from "../../client/wire/report_types.ts";
+import type { NodeMetrics } from "../../wire/report_types.ts";
 import type { RaftNode } from "../../raft/mod.ts";
 import { formatAddress } from "../../world/mod.ts";
 import type { MetadataState, NodeInfo } from "../metadata/mod.ts";

@@ -27,7 +27,7 @@
  * @module
  */
 
-import type { SegmentState, TopicState } from "../../client/wire/report_types.ts";
+import type { SegmentState, TopicState } from "../../wire/report_types.ts";
 import {
   isFolded,
   isLossy,

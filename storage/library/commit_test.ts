@@ -10,9 +10,9 @@ Deno.test("Walrus.commit() survives a power loss despite persistEvery, and never
   const drive = newDrive();
   const walrus = await openWalrusOn(drive, { persistEvery: 100 });
   await walrus.batchAppendForTopic("t", ["a", "b", "c", "d"]);
-  await walrus.readNext("t");
+  await walrus.readNext("t", { checkpoint: true });
   await Promise.all([walrus.commit("t", 2), walrus.commit("t", 1)]);
-  assert.deepEqual(await walrus.readNext("t"), new TextEncoder().encode("c"));
+  assert.deepEqual(await walrus.readNext("t", { checkpoint: true }), new TextEncoder().encode("c"));
   await walrus.commit("t", 3);
   drive.crash("lost");
   await using reopened = await openWalrusOn(drive);
@@ -97,7 +97,9 @@ Deno.test("Walrus.readNext() skips no entry when concurrent reads retry on a ful
     await using walrus = await openWalrusOn(drive);
     await walrus.batchAppendForTopic("t", texts);
     drive.fail({ op: "write", code: "NoSpace" });
-    const entries = await Promise.all(Array.from({ length: readers }, () => walrus.readNext("t")));
+    const entries = await Promise.all(
+      Array.from({ length: readers }, () => walrus.readNext("t", { checkpoint: true })),
+    );
     const seen = entries.map((entry) => new TextDecoder().decode(entry!));
     assert.deepEqual([...seen.sort(), ...await drain(walrus, "t")], texts);
   }

@@ -4,21 +4,20 @@
  * @module
  */
 
-import { isJson } from "../../world/json_value.ts";
+import { decodeJson, decodeText, encodeJson, isJson } from "../../world/json_value.ts";
 import { payloadBytes } from "../common/mod.ts";
-
-const DECODER = new TextDecoder();
 
 /**
  * The content of a new entry. Bytes are stored as they are, and a string as UTF-8. Plain objects,
- * arrays, finite numbers and booleans go through `JSON.stringify()`.
+ * arrays, finite numbers, bigints and booleans are stored as JSON. A part that JSON would drop or
+ * change, such as a `Map` or `NaN`, is refused.
  */
-export type Payload = Uint8Array | string | object | number | boolean;
+export type Payload = Uint8Array | string | object | number | bigint | boolean;
 
 /** Returns the bytes to store. @throws {IllFormedTextError | TypeError} */
 export function encodePayload(payload: Payload): Uint8Array {
   if (payload instanceof Uint8Array) return payload;
-  return payloadBytes(isJson(payload) ? JSON.stringify(payload) : payload as Uint8Array | string);
+  return payloadBytes(isJson(payload) ? encodeJson(payload) : payload as Uint8Array | string);
 }
 
 /** One entry and its offset. */
@@ -44,20 +43,30 @@ export class StoredEntry implements TopicEntry {
   }
 
   /**
-   * Parses the payload. The type is not checked.
+   * Parses the payload. An integer that a number can't hold gives a `bigint`. The type is not
+   * checked.
    *
-   * @throws {SyntaxError} with the entry's offset, if the payload is not JSON.
+   * @throws {SyntaxError} with the entry's offset, if the payload is not JSON in UTF-8.
    */
   json<T = unknown>(): T {
     try {
-      return JSON.parse(this.text());
+      return decodeJson(this.payload) as T;
     } catch (cause) {
       throw new SyntaxError(`The entry at offset ${this.offset} is not JSON.`, { cause });
     }
   }
 
-  /** Returns the payload as UTF-8 text. */
+  /**
+   * Returns the payload as text.
+   *
+   * @throws {TypeError} with the entry's offset, if the payload is not valid UTF-8.
+   */
   text(): string {
-    return DECODER.decode(this.payload);
+    try {
+      return decodeText(this.payload);
+    } catch (cause) {
+      const text = `The entry at offset ${this.offset} is not valid UTF-8: use its bytes instead.`;
+      throw new TypeError(text, { cause });
+    }
   }
 }

@@ -41,8 +41,8 @@ for (const disableUring of [false, true]) {
         readFrom: (index) => log.readFrom("t", index),
         entries: () => entries.next(),
         commit: (index) => log.commit("t", index),
-        readNext: () => log.readNext("t"),
-        "readNext of an empty topic": () => log.readNext("empty"),
+        readNext: () => log.readNext("t", { checkpoint: true }),
+        "readNext of an empty topic": () => log.readNext("empty", { checkpoint: true }),
       };
       for (const [name, step] of Object.entries(steps)) {
         const longest = await longestRunOf(step);

@@ -26,7 +26,7 @@ Deno.test("Walrus.readNext() works on a full disk, and frees space", async () =>
   let read = 0;
   let refused = 0;
   while (read < appended && refused < 10) {
-    await walrus.readNext("topic").then(() => read++, () => refused++);
+    await walrus.readNext("topic", { checkpoint: true }).then(() => read++, () => refused++);
   }
   assert.equal(read, appended);
   assert.equal(refused, 0);
@@ -45,7 +45,9 @@ Deno.test("Walrus frees consumed entries of many topics on a full disk, however 
     }
   };
   const count = await appendAll();
-  for (const topic of walrus.topicEntryCounts().keys()) await walrus.batchReadForTopic(topic);
+  for (const topic of walrus.topicEntryCounts().keys()) {
+    await walrus.batchReadForTopic(topic, { checkpoint: true });
+  }
   await appendAll();
   assert(walrus.topicEntryCount(`topic ${count >> 1}`) > 1);
   await walrus.close();
@@ -55,7 +57,8 @@ Deno.test("Walrus frees space on a full disk if a topic was read immediately and
   const walrus = await openWalrusOn(newDrive({ capacityBytes: 60 * MIB }));
   const appended = await fill(walrus, 500_000);
   for (let read = 0; read < appended;) {
-    read += (await walrus.batchReadForTopic("topic", { maxBytes: Infinity })).length;
+    read +=
+      (await walrus.batchReadForTopic("topic", { maxBytes: Infinity, checkpoint: true })).length;
   }
   assert(await fill(walrus, 500_000) > 0);
   await walrus.close();

@@ -37,7 +37,7 @@ Deno.test("A rejected append creates no topic", async () => {
   });
   await assert.rejects(walrus.batchAppendForTopic("topic", ["good", CUT]), IllFormedTextError);
   await assert.rejects(walrus.entries(CUT).next(), IllFormedTextError);
-  assert.equal(await walrus.readNext(CUT), null);
+  assert.equal(await walrus.readNext(CUT, { checkpoint: true }), null);
   assert.deepEqual([...walrus.topicEntryCounts()], []);
   // Callers that accept replacement characters can encode the string and append the bytes.
   await walrus.appendForTopic("topic", new TextEncoder().encode(CUT));
@@ -57,11 +57,14 @@ Deno.test("Walrus rejects a payload that is not a string, bytes or JSON", async 
   const walrus = await openWalrusOn(drive, { limits: TINY_LIMITS });
   const objects = [new Map(), Promise.resolve(), new ArrayBuffer(1), Uint16Array.of(258)];
   for (
-    const misfit of [...objects, { toJSON() {} }, NaN, null, undefined] as unknown[] as string[]
+    const misfit of [...objects, NaN, null, undefined] as unknown[] as string[]
   ) {
     const append = walrus.appendForTopic("topic", misfit);
     await assert.rejects(append, /^TypeError: A payload must be a string or a Uint8Array, not /);
     await assert.rejects(walrus.batchAppendForTopic("topic", ["good", misfit]), TypeError);
+  }
+  for (const misfit of [{ toJSON() {} }, { ids: [new Set([1])] }]) {
+    await assert.rejects(walrus.appendForTopic("topic", misfit), /JSON can't represent/);
   }
   assert.deepEqual([...walrus.topicEntryCounts()], []);
   await walrus.close();

@@ -48,7 +48,9 @@ Deno.test("Walrus.open() isolates namespaces from each other and from the direct
     assert.equal(reopened.topicEntryCount("t"), 1);
     for (const namespace of keys) {
       await using log = await Walrus.open({ dataDir, namespace });
-      assert.deepEqual(await log.batchReadForTopic("t"), [new TextEncoder().encode(namespace)]);
+      assert.deepEqual(await log.batchReadForTopic("t", { checkpoint: true }), [
+        new TextEncoder().encode(namespace),
+      ]);
     }
     assert.deepEqual(namesIn(root), ["data"]);
   } finally {

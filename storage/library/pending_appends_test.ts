@@ -47,5 +47,5 @@ Deno.test("Walrus.batchAppendForTopic() of no entries does not expose an append 
   const failing = walrus.appendForTopic("topic", new Uint8Array(31 << 20));
   await walrus.batchAppendForTopic("topic", []);
   await assert.rejects(failing, DiskFullError);
-  assert.equal(await walrus.readNext("topic"), null);
+  assert.equal(await walrus.readNext("topic", { checkpoint: true }), null);
 });

@@ -14,7 +14,7 @@ function open(drive: SimDrive): Promise<Walrus> {
 }
 
 async function readText(walrus: Walrus, topic: string): Promise<string | null> {
-  const entry = await walrus.readNext(topic);
+  const entry = await walrus.readNext(topic, { checkpoint: true });
   return entry && decoder.decode(entry);
 }
 

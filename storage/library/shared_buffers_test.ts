@@ -12,8 +12,10 @@ function giveAway(entry: Uint8Array): string {
 Deno.test("Walrus.readNext() continues after an entry that was transferred to another thread", async () => {
   const walrus = await openWalrusOn(newDrive());
   await walrus.batchAppendForTopic("topic", TEXTS);
-  for (const text of TEXTS) assert.equal(giveAway((await walrus.readNext("topic"))!), text);
-  assert.equal(await walrus.readNext("topic"), null);
+  for (const text of TEXTS) {
+    assert.equal(giveAway((await walrus.readNext("topic", { checkpoint: true }))!), text);
+  }
+  assert.equal(await walrus.readNext("topic", { checkpoint: true }), null);
   await walrus.close();
 });
 
@@ -67,7 +69,7 @@ Deno.test("Walrus.batchReadForTopic() returns a buffer that no other read uses",
     for (const { length: maxBytes } of payloads) {
       const [peeked] = await walrus.batchReadForTopic("topic", { maxBytes, checkpoint: false });
       giveAway(peeked!.fill(99));
-      retained.push(...await walrus.batchReadForTopic("topic", { maxBytes }));
+      retained.push(...await walrus.batchReadForTopic("topic", { maxBytes, checkpoint: true }));
     }
     assert.deepEqual(retained, payloads);
   }

@@ -4,9 +4,11 @@
  * @module
  */
 
-import { is, optionsOf, rule, Signature } from "../../world/signature.ts";
+import { is, objectOf, optional, optionsOf, rule, Signature } from "../../world/signature.ts";
 
 const topic = is.string;
+const CHECKPOINT_CHOICE = "With checkpoint: true, the read position advances at once, so a crash " +
+  "can skip what the program has not processed. With false, it stays until you call commit().";
 
 /** The signatures by method name. */
 export const SIGNATURES = {
@@ -25,14 +27,14 @@ export const SIGNATURES = {
     topic,
     payloads: rule("an array", Array.isArray),
   }),
-  readNext: new Signature("readNext(topic), or to peek, readNext(topic, { checkpoint: false })", {
+  readNext: new Signature(`readNext(topic, { checkpoint }). ${CHECKPOINT_CHOICE}`, {
     topic,
-    options: optionsOf({ checkpoint: is.boolean }),
+    options: objectOf({ checkpoint: is.boolean }),
   }),
-  batchReadForTopic: new Signature("batchReadForTopic(topic, { maxBytes, checkpoint })", {
-    topic,
-    options: optionsOf({ maxBytes: is.number, checkpoint: is.boolean }),
-  }),
+  batchReadForTopic: new Signature(
+    `batchReadForTopic(topic, { maxBytes, checkpoint }). ${CHECKPOINT_CHOICE}`,
+    { topic, options: objectOf({ maxBytes: optional(is.number), checkpoint: is.boolean }) },
+  ),
   readFrom: new Signature("readFrom(topic, offset, { maxBytes })", {
     topic,
     offset: is.number,

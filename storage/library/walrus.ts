@@ -92,9 +92,9 @@ export interface WalrusOptions {
  *
  * await using walrus = await Walrus.open({ dataDir: await Deno.makeTempDir() });
  * await walrus.appendForTopic("orders", new TextEncoder().encode("first"));
- * const entry = await walrus.readNext("orders");
+ * const entry = await walrus.readNext("orders", { checkpoint: true });
  * assert.equal(new TextDecoder().decode(entry!), "first");
- * assert.equal(await walrus.readNext("orders"), null);
+ * assert.equal(await walrus.readNext("orders", { checkpoint: true }), null);
  * ```
  */
 export class Walrus implements AsyncDisposable {
@@ -344,8 +344,9 @@ export class Walrus implements AsyncDisposable {
    * Returns the next entry of the topic, or `null` if there is none yet.
    *
    * @param topic The topic name. An unknown topic is treated as empty.
-   * @param options If `checkpoint` is true (the default), the read position advances past the
-   * entry, and is persisted according to `persistEvery`. If it is false, the call only peeks.
+   * @param options If `checkpoint` is true, the read position advances past the entry, and is
+   * persisted according to `persistEvery`. A crash can then skip an entry that the program hasn't
+   * processed. If it is false, the call only peeks.
    * @throws {CorruptionError} The entry is corrupt on disk.
    *
    * @example
@@ -357,16 +358,16 @@ export class Walrus implements AsyncDisposable {
    * await walrus.batchAppendForTopic("log", ["one", "two"]);
    * const text = (entry: Uint8Array | null) => entry && new TextDecoder().decode(entry);
    * assert.equal(text(await walrus.readNext("log", { checkpoint: false })), "one");
-   * assert.equal(text(await walrus.readNext("log")), "one");
-   * assert.equal(text(await walrus.readNext("log")), "two");
+   * assert.equal(text(await walrus.readNext("log", { checkpoint: true })), "one");
+   * assert.equal(text(await walrus.readNext("log", { checkpoint: true })), "two");
    * ```
    */
   async readNext(
     topic: string,
-    options: { checkpoint?: boolean } = {},
+    options: { checkpoint: boolean },
   ): Promise<Uint8Array | null> {
     SIGNATURES.readNext.validate(arguments);
-    const { checkpoint = true } = options;
+    const { checkpoint } = options;
     return (await this.#read(topic, { maxBytes: null, checkpoint }))[0] ?? null;
   }
 
@@ -388,17 +389,18 @@ export class Walrus implements AsyncDisposable {
    *
    * await using walrus = await Walrus.open({ dataDir: await Deno.makeTempDir() });
    * await walrus.batchAppendForTopic("log", ["one", "two", "three"]);
-   * assert.equal((await walrus.batchReadForTopic("log", { maxBytes: 14 })).length, 2);
-   * assert.equal((await walrus.batchReadForTopic("log")).length, 1);
+   * assert.equal((await walrus.batchReadForTopic("log", { maxBytes: 14, checkpoint: true
+   * })).length, 2); assert.equal((await walrus.batchReadForTopic("log", { checkpoint: true
+   * })).length, 1);
    * ```
    */
   batchReadForTopic(
     topic: string,
-    options: { maxBytes?: number; checkpoint?: boolean } = {},
+    options: { maxBytes?: number; checkpoint: boolean },
   ): Promise<Uint8Array[]> {
     const typeError = SIGNATURES.batchReadForTopic.errorOf(arguments);
     if (typeError !== null) return Promise.reject(typeError);
-    const { maxBytes = READ_BYTES, checkpoint = true } = options;
+    const { maxBytes = READ_BYTES, checkpoint } = options;
     return this.#read(topic, { maxBytes, checkpoint });
   }
 
@@ -653,7 +655,7 @@ export class Walrus implements AsyncDisposable {
    *
    * await using walrus = await Walrus.open({ dataDir: await Deno.makeTempDir() });
    * await walrus.batchAppendForTopic("log", ["one", "two"]);
-   * await walrus.readNext("log");
+   * await walrus.readNext("log", { checkpoint: true });
    * assert.equal(await walrus.topicReadOffset("log"), 1);
    * ```
    */

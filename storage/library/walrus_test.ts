@@ -50,10 +50,16 @@ Deno.test("Walrus rejects invalid offsets and byte limits", async () => {
     await assert.rejects(walrus.readFrom("topic", offset), OutOfRangeError);
   }
   for (const maxBytes of [-1, NaN]) {
-    await assert.rejects(walrus.batchReadForTopic("topic", { maxBytes }), RangeError);
+    await assert.rejects(
+      walrus.batchReadForTopic("topic", { maxBytes, checkpoint: true }),
+      RangeError,
+    );
     await assert.rejects(walrus.readFrom("topic", 0, { maxBytes }), RangeError);
   }
-  assert.equal((await walrus.batchReadForTopic("topic", { maxBytes: 0 })).length, 1);
+  assert.equal(
+    (await walrus.batchReadForTopic("topic", { maxBytes: 0, checkpoint: true })).length,
+    1,
+  );
 });
 
 Deno.test("Walrus.readNext() returns every entry once, in order, across restarts", async () => {
@@ -63,14 +69,14 @@ Deno.test("Walrus.readNext() returns every entry once, in order, across restarts
   await Promise.all(texts.map((text) => walrus.appendForTopic("topic", text)));
   const seen: string[] = [];
   for (let index = 0; index < texts.length; index++) {
-    seen.push(decoder.decode((await walrus.readNext("topic"))!));
+    seen.push(decoder.decode((await walrus.readNext("topic", { checkpoint: true }))!));
     if (index % 37 !== 0) continue;
     if (index % 2 === 0) await walrus.close();
     drive.crash("lost");
     walrus = await open(drive);
   }
   assert.deepEqual(seen, texts);
-  assert.equal(await walrus.readNext("topic"), null);
+  assert.equal(await walrus.readNext("topic", { checkpoint: true }), null);
   assert.equal(walrus.topicEntryCount("topic"), 300);
 });
 
@@ -78,12 +84,12 @@ Deno.test("Walrus redelivers up to persistEvery entries with atLeastOnce", async
   const drive = newDrive();
   let walrus = await open(drive, { persistEvery: 10 });
   await walrus.batchAppendForTopic("topic", numbered(100));
-  for (let index = 0; index < 25; index++) await walrus.readNext("topic");
+  for (let index = 0; index < 25; index++) await walrus.readNext("topic", { checkpoint: true });
   drive.crash("lost");
   walrus = await open(drive, { persistEvery: 10 });
   // Every tenth position update is durable.
   assert.equal(await walrus.topicReadOffset("topic"), 20);
-  for (let index = 0; index < 3; index++) await walrus.readNext("topic");
+  for (let index = 0; index < 3; index++) await walrus.readNext("topic", { checkpoint: true });
   await walrus.close();
   walrus = await open(drive, { persistEvery: 10 });
   assert.equal(await walrus.topicReadOffset("topic"), 23);
@@ -94,12 +100,15 @@ Deno.test("Walrus.readNext() keeps its position at the end of a topic", async ()
   let walrus = await open(drive);
   for (let index = 0; index < 40; index++) {
     await walrus.appendForTopic("topic", `${index}`);
-    assert.equal(decoder.decode((await walrus.readNext("topic"))!), `${index}`);
-    assert.equal(await walrus.readNext("topic"), null);
+    assert.equal(
+      decoder.decode((await walrus.readNext("topic", { checkpoint: true }))!),
+      `${index}`,
+    );
+    assert.equal(await walrus.readNext("topic", { checkpoint: true }), null);
     if (index % 7 === 0) {
       drive.crash("lost");
       walrus = await open(drive);
-      assert.equal(await walrus.readNext("topic"), null, `at ${index}`);
+      assert.equal(await walrus.readNext("topic", { checkpoint: true }), null, `at ${index}`);
     }
   }
 });
@@ -136,7 +145,9 @@ Deno.test("Walrus.readNext() returns different entries to many waiting readers",
   const walrus = await open(newDrive());
   const texts = numbered(60);
   await walrus.batchAppendForTopic("topic", texts);
-  const entries = await Promise.all(texts.map(() => walrus.readNext("topic")));
+  const entries = await Promise.all(
+    texts.map(() => walrus.readNext("topic", { checkpoint: true })),
+  );
   assert.deepEqual(entries.map((entry) => decoder.decode(entry!)), texts);
 });
 
@@ -150,7 +161,7 @@ Deno.test("Walrus.appendForTopic() copies a Buffer before the caller reuses it",
   buffer.fill(255);
   await Promise.all(appends);
   for (let index = 0; index < 30; index++) {
-    assert.equal((await walrus.readNext("topic"))![0], index);
+    assert.equal((await walrus.readNext("topic", { checkpoint: true }))![0], index);
   }
 });
 
@@ -180,12 +191,14 @@ Deno.test("Walrus.batchReadForTopic() skips no entry between the extents and the
     const more = numbered(7, texts.length);
     texts.push(...more);
     await Promise.all(more.map((text) => walrus.appendForTopic("topic", text)));
-    for (const entry of await walrus.batchReadForTopic("topic", { maxBytes: 700 })) {
+    for (
+      const entry of await walrus.batchReadForTopic("topic", { maxBytes: 700, checkpoint: true })
+    ) {
       seen.push(decoder.decode(entry));
     }
   }
   for (;;) {
-    const entries = await walrus.batchReadForTopic("topic", { maxBytes: 5000 });
+    const entries = await walrus.batchReadForTopic("topic", { maxBytes: 5000, checkpoint: true });
     if (entries.length === 0) break;
     seen.push(...entries.map((entry) => decoder.decode(entry)));
   }
@@ -195,7 +208,10 @@ Deno.test("Walrus.batchReadForTopic() skips no entry between the extents and the
 Deno.test("Walrus.batchReadForTopic() returns one entry even if it is larger than maxBytes", async () => {
   const walrus = await open(newDrive());
   await walrus.batchAppendForTopic("topic", [new Uint8Array(5000), "small"]);
-  const [entry, ...more] = await walrus.batchReadForTopic("topic", { maxBytes: 10 });
+  const [entry, ...more] = await walrus.batchReadForTopic("topic", {
+    maxBytes: 10,
+    checkpoint: true,
+  });
   assert.equal(entry!.length, 5000);
   assert.deepEqual(more, []);
 });
@@ -250,7 +266,7 @@ Deno.test("Walrus.batchAppendForTopic() is atomic with 2,000 entries and with 64
   walrus = await Walrus.open({ dataDir });
   assert.equal((await drain(walrus, "many")).length, 2000);
   for (let index = 0; index < 64; index++) {
-    const entry = await walrus.readNext("large");
+    const entry = await walrus.readNext("large", { checkpoint: true });
     assert(entry!.length === 1 << 20 && entry![77] === index);
   }
   await walrus.close();
@@ -276,8 +292,10 @@ Deno.test("Walrus never mistakes a payload for a frame header", async () => {
   assert.equal(walrus.topicEntryCount("a"), count);
   assert.deepEqual(await drain(walrus, "b"), numbered(50));
   const texts = numbered(50);
-  for (const text of texts) assert.equal(decoder.decode((await walrus.readNext("a"))!), text);
-  assert.equal((await walrus.readNext("a"))!.length, own.length);
+  for (const text of texts) {
+    assert.equal(decoder.decode((await walrus.readNext("a", { checkpoint: true }))!), text);
+  }
+  assert.equal((await walrus.readNext("a", { checkpoint: true }))!.length, own.length);
   assert.deepEqual(await drain(walrus, "a"), ["behind"]);
   await walrus.close();
   for (const path of [dataDir, lost]) await Deno.remove(path, { recursive: true });
@@ -372,8 +390,8 @@ Deno.test("Walrus.close() ignores a corrupt entry, which reads report", async ()
     if (at >= 0) drive.flipBit(name, at, 2);
   }
   walrus = await open(drive);
-  assert.equal((await walrus.readNext("topic"))![0], 11);
-  await assert.rejects(walrus.readNext("topic"), CorruptionError);
+  assert.equal((await walrus.readNext("topic", { checkpoint: true }))![0], 11);
+  await assert.rejects(walrus.readNext("topic", { checkpoint: true }), CorruptionError);
   await walrus.close();
   assert.equal(await (await open(drive)).topicReadOffset("topic"), 1);
 });
@@ -420,8 +438,8 @@ Deno.test("Walrus retains the read positions of several topics after a crash", a
   let walrus = await open(drive);
   for (const topic of ["a", "b", "c"]) await walrus.batchAppendForTopic(topic, numbered(200));
   for (let index = 0; index < 200; index++) {
-    await walrus.readNext("a");
-    if (index % 2 === 0) await walrus.readNext("b");
+    await walrus.readNext("a", { checkpoint: true });
+    if (index % 2 === 0) await walrus.readNext("b", { checkpoint: true });
   }
   drive.crash("lost");
   walrus = await open(drive);
@@ -480,7 +498,9 @@ Deno.test("Walrus redelivers at most persistEvery entries after a crash, even wi
     );
     drive.latencyMs = { min: 1, max: 1 };
     let count = 0;
-    for (let index = 0; index < 100; index++) void walrus.readNext("topic").then(() => count++);
+    for (let index = 0; index < 100; index++) {
+      void walrus.readNext("topic", { checkpoint: true }).then(() => count++);
+    }
     for (let step = 0; step <= steps; step++) await clock.step();
     got.push(count);
     drive.crash("lost");
@@ -499,7 +519,9 @@ Deno.test("Walrus.batchReadForTopic() counts empty entries towards maxBytes", as
   await walrus.batchAppendForTopic("topic", Array.from({ length: 2500 }, () => ""));
   const counts: number[] = [];
   for (let left = 2500; left > 0; left -= counts.at(-1)!) {
-    counts.push((await walrus.batchReadForTopic("topic", { maxBytes: 1000 })).length);
+    counts.push(
+      (await walrus.batchReadForTopic("topic", { maxBytes: 1000, checkpoint: true })).length,
+    );
   }
   assert.deepEqual(counts, new Array(10).fill(250));
   await walrus.close();

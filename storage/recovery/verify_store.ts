@@ -102,6 +102,8 @@ export interface EntryVisitor {
    * the call.
    */
   takeControl?(payload: Uint8Array): void;
+  /** Receives the bytes read so far, and an estimate of their total. */
+  onProgress?: ((bytes: number, totalBytes: number) => void) | undefined;
 }
 
 /** Read size, in bytes. */
@@ -135,7 +137,11 @@ export async function verifyStore(
     const verifier = new Verifier({ disk: reads, files, key }, visitor);
     const logs: VerifiedLog[] = [];
     const { cold } = checkpoint;
-    for (const selectedLog of selectLogs(image.logs, visitor)) {
+    const selected = selectLogs(image.logs, visitor);
+    for (const { knownEnd, start } of selected) {
+      verifier.totalBytes += knownEnd.payload - start.payload;
+    }
+    for (const selectedLog of selected) {
       // Load into a copy, so that only one cold log's extents are in memory at a time.
       const log = { ...selectedLog };
       if (log.cold !== undefined) await cold.makeWarm([log]);
@@ -181,6 +187,8 @@ function selectLogs(logs: readonly LogImage[], visitor: EntryVisitor | null): Lo
 class Verifier {
   readonly bad: BadFrame[] = [];
   bytesRead = 0;
+  /** The payload of the selected logs. */
+  totalBytes = 0;
   readonly #source: FrameSource & { files: DataFiles };
   readonly #visitor: EntryVisitor | null;
 
@@ -245,6 +253,7 @@ class Verifier {
       if (verdict === "frame" && cursor.isBodyComplete()) {
         frames++;
         this.bytesRead += cursor.header.bodyBytes;
+        this.#visitor?.onProgress?.(this.bytesRead, Math.max(this.bytesRead, this.totalBytes));
         this.#visitRecords(log, {
           at: cursor.at,
           bytes: cursor.body(),

@@ -136,7 +136,7 @@ Deno.test("Walrus stops after a failed assertion in a background trim", async ()
   const walrus = await openWalrusOn(newDrive(), { limits: TINY_LIMITS, trimEveryBytes: 1 });
   await walrus.batchAppendForTopic("topic", ["one", "two"]);
   using _planted = plant([CheckpointMark, "preserve"]);
-  await walrus.readNext("topic");
+  await walrus.readNext("topic", { checkpoint: true });
   assert.equal((await walrus.failed).cause, BUG);
   await assert.rejects(walrus.appendForTopic("topic", "three"), StoreFailedError);
   await walrus.close().catch(() => {});

@@ -11,7 +11,7 @@ const PASSWORD = `${SECRET}-cluster`;
 async function collectReports({ cluster, nodes }: RunningCluster, folder: string): Promise<void> {
   const access = { ...LONG_TIMEOUT, password: PASSWORD };
   await using client = await WalrusClient.connect(cluster.addresses, access);
-  await client.register("orders", { partitions: 400 });
+  await client.createTopic("orders", { partitions: 400 });
   await client.produce("orders", { key: SECRET, value: SECRET });
   await client.http("PUT /v1/users/viewer", { password: `${SECRET}-viewer` });
   const add = [{ operation: "describe", resource: "cluster", name: "" }];

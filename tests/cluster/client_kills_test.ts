@@ -207,7 +207,7 @@ Deno.test({
     await withCluster(ENVIRONMENT, async (running) => {
       const { addresses } = running.cluster;
       const client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
-      await client.register(TOPIC, { partitions: PARTITIONS });
+      await client.createTopic(TOPIC, { partitions: PARTITIONS });
       const clients = new Clients(addresses);
       const ending = new AbortController();
       const following = followCommits(client, clients, ending.signal);

@@ -34,7 +34,9 @@ async function copyBacklog(client: WalrusClient): Promise<void> {
     return messages.length;
   };
   const all = { from: "earliest", follow: false } as const;
-  for await (const message of client.tail("backlog", { ...all, group: "inside" })) {
+  for await (
+    const message of client.tail("backlog", { ...all, group: "inside", autoCommit: true })
+  ) {
     await client.transaction(copy(message), { message });
   }
   while (await client.transaction(copy(), { group: "outside" }) > 0);
@@ -59,7 +61,7 @@ async function useProxy(address: string, folder: string): Promise<void> {
       const error = { code: "tooLarge", message: /client_max_body_size/ };
       await assert.rejects(client.produce(topic, new Uint8Array(bytes)), error);
     }
-    const loop = client.tail(topic, { group: topic, from: "earliest", follow: false });
+    const loop = client.tail(topic, { group: topic, autoCommit: true, follow: false });
     assert.equal((await Array.fromAsync(loop)).length, 300);
     await assert.rejects(client.put(topic, "x"), /PUT is a text command.*produce/);
   }

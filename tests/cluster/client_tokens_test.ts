@@ -105,9 +105,13 @@ Deno.test("The client and the CLI log in with tokens", (t) =>
           reader.tail("t", {
             from: "earliest",
             group: "g",
+            autoCommit: true,
             onError: (error) => reports[0] += `${error}`,
           }),
-          reader.queue("t", "q", { onError: (error) => reports[1] += `${error}` }),
+          reader.queue("t", "q", {
+            autoAccept: true,
+            onError: (error) => reports[1] += `${error}`,
+          }),
         ].map(collect);
         const tail = walrus("cli tail t --from earliest", fromFile);
         const shell = walrus("cli", fromFile);

@@ -136,7 +136,10 @@ for (const [owner, directory] of Object.entries(DIRECTORIES)) {
         await assertRefused(`${folder}/data`, directory);
         if (directory.refusedBy.includes("library")) return;
         await using log = await Walrus.open({ dataDir: `${folder}/data` });
-        assert.equal(new TextDecoder().decode((await log.readNext("orders"))!), "first");
+        assert.equal(
+          new TextDecoder().decode((await log.readNext("orders", { checkpoint: true }))!),
+          "first",
+        );
       }));
   }
 }

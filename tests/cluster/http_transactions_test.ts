@@ -66,8 +66,8 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
     const [one, two, three] = clientPorts as [number, number, number];
     await using client = await WalrusClient.connect(cluster.addresses, LONG_TIMEOUT);
     for (const topic of ["orders", "stock", "mail", "copies"]) await client.register(topic);
-    await client.register("invoices", { partitions: 2 });
-    await client.register("tiny", { settings: { "max.message.bytes": 200 } });
+    await client.createTopic("invoices", { partitions: 2 });
+    await client.createTopic("tiny", { settings: { "max.message.bytes": 200 } });
     await client.produce("orders", ["a", "b", "c"]);
     const first = {
       messages: [

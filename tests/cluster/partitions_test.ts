@@ -16,7 +16,7 @@ Deno.test("A topic with several partitions", async (t) => {
     // The request is rejected until all nodes have announced support for partitions.
     await until(
       "the topic is registered",
-      () => client.register("orders", { partitions: PARTITIONS }).then(() => true, () => false),
+      () => client.createTopic("orders", { partitions: PARTITIONS }).then(() => true, () => false),
     );
 
     await step("Messages with the same key go to one partition, in order", async () => {
@@ -92,7 +92,11 @@ Deno.test("A topic with several partitions", async (t) => {
         const until = seen.length + part;
         const options = { group: "billing", signal: ending.signal };
         for await (
-          const { partition, offset } of client.tail("orders", { from: "earliest", ...options })
+          const { partition, offset } of client.tail("orders", {
+            from: "earliest",
+            autoCommit: true,
+            ...options,
+          })
         ) {
           seen.push(`${partition}/${offset}`);
           if (seen.length === until) ending.abort();
@@ -111,9 +115,9 @@ Deno.test("A topic with several partitions", async (t) => {
     });
 
     await step("Partitions can be added, and a topic deletion removes all of them", async () => {
-      await client.register("orders", { partitions: PARTITIONS + 2 });
+      await client.alterTopic("orders", { partitions: PARTITIONS + 2 });
       assert.equal((await client.offsets("orders")).length, PARTITIONS + 2);
-      await assert.rejects(client.register("orders", { partitions: 2 }));
+      await assert.rejects(client.alterTopic("orders", { partitions: 2 }));
       await client.http("DELETE /v1/topics/orders");
       for (const port of clientPorts) {
         assert.match(await requestOnce(port, "GET orders/1"), /^ERR unknown topic orders\/1/);

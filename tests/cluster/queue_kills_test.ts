@@ -237,7 +237,7 @@ async function deadLetters(client: WalrusClient): Promise<string[]> {
 Deno.test("Every job completes although workers crash, hang and acknowledge late, and nodes are killed", (t) =>
   withCluster(ENVIRONMENT, async (running) => {
     await using client = await WalrusClient.connect(running.cluster.addresses, LONG_TIMEOUT);
-    await client.register("mails", { partitions: PARTITIONS.length });
+    await client.createTopic("mails", { partitions: PARTITIONS.length });
     const settings = {
       "share.delivery.count.limit": 3,
       "share.release.backoff.ms": 200,

@@ -31,7 +31,7 @@ Deno.test("client.queue() accepts jobs, and releases failed jobs", async () => {
       settings: { "share.delivery.count.limit": 2, "share.release.backoff.mode": "off" },
     });
     await client.produce("mails", ["good", "bad"]);
-    const queue = client.queue("mails", "senders", { onError() {} });
+    const queue = client.queue("mails", "senders", { autoAccept: true, onError() {} });
     const seen: string[] = [];
     const work = async () => {
       for await (const job of queue) {
@@ -72,7 +72,7 @@ Deno.test("client.queue() accepts jobs, and releases failed jobs", async () => {
 Deno.test("client.queue().each() completes every job while nodes are killed", async () => {
   await withCluster({}, async ({ clientPorts, nodes, restart }) => {
     await using client = await connect(clientPorts);
-    await client.register("mails", { partitions: 3 });
+    await client.createTopic("mails", { partitions: 3 });
     await client.http(`PUT ${PATH}`, {
       settings: {
         "share.delivery.count.limit": 2,

@@ -116,14 +116,14 @@ function connect({ nodes: [first] }: RunningCluster, options = {}): Promise<Walr
 
 /** Creates other kinds of topics, and all state other than messages. */
 async function prepare(client: WalrusClient, running: RunningCluster): Promise<void> {
-  await client.register("orders", { partitions: 3 });
-  await client.register("logs", { settings: { "retention.ms": 86_400_000 } });
+  await client.createTopic("orders", { partitions: 3 });
+  await client.createTopic("logs", { settings: { "retention.ms": 86_400_000 } });
   for (const name of ["mails", "payments", "mistake"]) await client.register(name);
   await client.produce("mails", ["done", "taken", "waiting"]);
   await client.http("PUT /v1/topics/mails/queues/senders", {
     settings: { "share.record.lock.duration.ms": 3_600_000 },
   });
-  const jobs = client.queue("mails", "senders")[Symbol.asyncIterator]();
+  const jobs = client.queue("mails", "senders", { autoAccept: true })[Symbol.asyncIterator]();
   await (await jobs.next()).value!.accept();
   await jobs.return!();
   assert.equal(textOf(await client.get("mails")), "done");
@@ -264,7 +264,7 @@ async function loseAndRestore(
         const logs = await client.http<{ retention: { ms: number } }>("GET /v1/topics/logs");
         assert.equal(logs.retention.ms, 86_400_000);
         assert.equal(textOf(await client.get("mails")), "taken");
-        const jobs = client.queue("mails", "senders")[Symbol.asyncIterator]();
+        const jobs = client.queue("mails", "senders", { autoAccept: true })[Symbol.asyncIterator]();
         assert.equal(textOf((await jobs.next()).value!.value), "taken");
         await jobs.return!();
         await client.transaction((transaction) => transaction.put("payments", "new"));

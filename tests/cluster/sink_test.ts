@@ -12,7 +12,7 @@ import { inFolder } from "../helpers/world/mod.ts";
 import { blocksIn, Project, Started } from "../npm/project.ts";
 import { until, withCluster } from "./mod.ts";
 
-const SINK = blocksIn("docs/guides/batches.md").find(({ detail }) => detail === "sink.js")!.text;
+const SINK = blocksIn("docs/guides/consumers.md").find(({ detail }) => detail === "sink.js")!.text;
 const EARLY_COMMIT = `for (const { partition, offset } of messages.slice(-1)) {
   await client.commit("logs/" + partition, offset + 1, { group: "sink" });
 }`;
@@ -54,8 +54,9 @@ async function countLost(program: string, { addresses, folder }: Record<string, 
     CREATE TRIGGER fault BEFORE INSERT ON logs WHEN new.pos % 300 = 299
     BEGIN SELECT RAISE(ABORT, 'the insert failed'); END`);
   await produce(3000);
-  assert.equal(await first.ended(), 1);
-  assert.match(first.output, /the insert failed/);
+  await until("an insert has failed", () => /the insert failed/.test(first.output));
+  Deno.kill(first.pid, "SIGTERM");
+  assert.equal(await first.ended(), 0, first.output);
   db.exec("DROP TRIGGER fault");
 
   const [victim, survivor] = [start(), start()];
@@ -92,6 +93,7 @@ Deno.test("The guide's SQLite sink loses nothing", () =>
 
 Deno.test("The sink loses messages with a planted early commit", () =>
   withLost(
-    SINK.replace('db.exec("BEGIN', `${EARLY_COMMIT} $&`).replace("group:", "autoCommit: true, $&"),
+    SINK.replace('db.exec("BEGIN', `${EARLY_COMMIT} $&`).replace("group:", "autoCommit: true, $&")
+      .replace(".each(", ".each(async "),
     (lost) => assert.ok(lost > 0),
   ));

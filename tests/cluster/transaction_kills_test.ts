@@ -399,9 +399,9 @@ async function copyUnderFaults(
   faults: readonly Fault[],
 ): Promise<void> {
   await using client = await WalrusClient.connect(running.cluster.addresses, LONG_TIMEOUT);
-  await client.register("input", { partitions: INPUT_PARTITIONS });
+  await client.createTopic("input", { partitions: INPUT_PARTITIONS });
   for (const topic of Object.values(OUTPUTS).flat()) {
-    await client.register(topic, { partitions: OUTPUT_PARTITIONS });
+    await client.createTopic(topic, { partitions: OUTPUT_PARTITIONS });
   }
   const classes = await Deno.makeTempDir({ prefix: "walrus-test-" });
   await mustRun("javac", "-cp", KAFKA_JARS, "-d", classes, clientSource("Copier.java"));

@@ -143,7 +143,7 @@ export async function underLoad(
   const Client: typeof WalrusClient = (await import(`${clientRoot}/client/mod.ts`)).WalrusClient;
   await using client = await Client.connect(addresses, LONG_TIMEOUT);
   await client.register("input");
-  for (const topic of OUTPUTS) await client.register(topic, { partitions: 2 });
+  for (const topic of OUTPUTS) await client.createTopic(topic, { partitions: 2 });
   const inputs: string[] = [];
   const jobs: string[] = [];
   const errors: unknown[] = [];

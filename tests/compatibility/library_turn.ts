@@ -33,7 +33,7 @@ await Promise.all(TOPICS.map(async (topic) => {
     assert.equal(await walrus.appendForTopic(topic, entryAt(topic, offset)), offset);
   }
   for (let offset = readOffset; offset < readOffset + READS_PER_TURN; offset++) {
-    const text = new TextDecoder().decode((await walrus.readNext(topic))!);
+    const text = new TextDecoder().decode((await walrus.readNext(topic, { checkpoint: true }))!);
     assert.ok(text === entryAt(topic, offset), `${topic} has another entry at offset ${offset}`);
   }
 }));

@@ -149,7 +149,7 @@ async function useConsole(
   });
 
   await step("shows a compacted topic as a table that follows its messages", async () => {
-    await client.register("prices", { settings: { "cleanup.policy": "compact" } });
+    await client.createTopic("prices", { settings: { "cleanup.policy": "compact" } });
     const set = (key: string, value: string | null) =>
       client.http("POST /v1/topics/prices/messages", { key, value });
     for (const [key, value] of [["tea", "3.20"], ["milk", "1.10"], ["tea", "3.50"]]) {
@@ -292,7 +292,7 @@ async function useConsole(
   });
 
   await step("prompts for a partition if a topic has too many", async () => {
-    await client.register("wide", { partitions: 101 });
+    await client.createTopic("wide", { partitions: 101 });
     await page.goto(`${address}#/topics/wide`);
     await page.getByText("Choose a partition").waitFor();
     await page.getByLabel("Partition", { exact: true }).selectOption("Partition 100");

@@ -75,7 +75,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   // The incidents start first, because a consumer counts as stuck only after more than a minute.
   "lists the members with their partitions": async (scene) => {
     const { client, page, ports } = scene;
-    await client.register("orders", { partitions: 2 });
+    await client.createTopic("orders", { partitions: 2 });
     for (const topic of ["payments", "refunds"]) {
       await client.register(topic);
       await client.http("POST /v1/transactions", { messages: [{ topic, value: "first" }] });

@@ -44,7 +44,7 @@ Deno.test({
 });
 
 async function fill(client: WalrusClient): Promise<void> {
-  await client.register("orders", { partitions: 3 });
+  await client.createTopic("orders", { partitions: 3 });
   await Promise.all(Array.from({ length: ORDERS }, (_, id) =>
     client.produce(`orders/${id % 3}`, {
       key: `customer-${id % 100}`,
@@ -56,7 +56,7 @@ async function fill(client: WalrusClient): Promise<void> {
       headers: [{ name: "trace-id", value: `7f-${id}-c` }],
       timestampMs: FIRST_MS + id * 60_000,
     })));
-  await client.register("accounts", { settings: { "cleanup.policy": "compact" } });
+  await client.createTopic("accounts", { settings: { "cleanup.policy": "compact" } });
   const headers = [{ name: "request", value: Uint8Array.fromHex(UUID.replaceAll("-", "")) }];
   await client.produce("accounts", [
     { key: Uint8Array.fromHex("0000000000001267"), value: AVRO, headers },

@@ -33,7 +33,7 @@ function orderOf(index: number) {
 await withCluster({}, ({ clientPorts: [port] }) =>
   withBrowser(async (browser) => {
     await using client = await WalrusClient.connect(`127.0.0.1:${port}`);
-    await client.register("orders", { partitions: 3, settings: { "retention.ms": "7d" } });
+    await client.createTopic("orders", { partitions: 3, settings: { "retention.ms": "7d" } });
     await client.http(
       "POST /v1/topics/orders/messages",
       Array.from({ length: ORDERS }, (_, index) => orderOf(index)),

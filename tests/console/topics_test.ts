@@ -25,7 +25,7 @@ const fact = (page: Page, text: RegExp) => page.locator("dl > div", { hasText: t
 
 /** Appends 50 orders from 2020 and 50 from 2022 to each of two partitions. */
 async function createOrders({ client }: Scene, name: string): Promise<void> {
-  await client.register(name, { partitions: 2, settings: { "retention.ms": "-1" } });
+  await client.createTopic(name, { partitions: 2, settings: { "retention.ms": "-1" } });
   const orders = Array.from({ length: 200 }, (_, id) => ({
     partition: id % 2,
     timestamp: `${id < 100 ? 2020 : 2022}-06-01T00:00:00Z`,
@@ -145,7 +145,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
 
   "says that a topic has only one copy, as check does": async (scene) => {
     const { client, page, port } = scene;
-    await client.register("lone", { replicationFactor: 1 });
+    await client.createTopic("lone", { replicationFactor: 1 });
     await page.goto(`http://127.0.0.1:${port}/#/topics`);
     await page.getByRole("row", { name: /lone.*one copy/ }).waitFor();
     await open(scene, "lone");
@@ -179,7 +179,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
   "shows what is only in the bucket": async (scene) => {
     const { client, page } = scene;
     const settings = { "segment.ms": "1s", "local.retention.ms": "1s" };
-    await client.register("archive", { settings });
+    await client.createTopic("archive", { settings });
     await client.produce("archive", Array(100).fill("x".repeat(1000)));
     await until(
       "a segment is offloaded",

@@ -1,4 +1,4 @@
-/** Runs the example for malformed messages in docs/guides/client-failures.md, as it is written. */
+/** Runs the example for malformed messages in docs/guides/consumers.md, as it is written. */
 
 import assert from "node:assert/strict";
 import { UnknownTopicError, WalrusClient } from "../../client/mod.ts";
@@ -6,7 +6,7 @@ import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { startTestNode } from "../helpers/test_node.ts";
 import { blocksOf } from "./doc_blocks.ts";
 
-const PAGE = new URL("../../docs/guides/client-failures.md", import.meta.url);
+const PAGE = new URL("../../docs/guides/consumers.md", import.meta.url);
 
 Deno.test("The guide's example keeps a malformed message, and bills the next order", async () => {
   const blocks = blocksOf(Deno.readTextFileSync(PAGE));

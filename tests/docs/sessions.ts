@@ -73,6 +73,7 @@ export const GUIDE_SESSIONS: readonly Session[] = [
   { pages: ["docs/guides/key-lookups.md"], needs: ["curl"] },
   { pages: ["docs/guides/queues.md"], needs: ["curl"] },
   { pages: ["docs/guides/manage-queues.md"], needs: ["curl"] },
+  { pages: ["docs/guides/load-and-export.md"] },
   { pages: ["docs/guides/typescript-client.md"] },
   { pages: ["docs/guides/embedding.md"] },
   { pages: ["docs/guides/migrate-from-kafka.md"] },

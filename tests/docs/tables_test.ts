@@ -60,8 +60,8 @@ Deno.test("log-messages.md quotes only log messages that exist", () => {
 const LIMITS: Readonly<Record<string, string | number>> = {
   "Size of a request or message": "server/common/config.ts MAX_FRAME_BYTES_MAX",
   "Decompressed size of a batch": "server/records/decompressed_size.ts DECOMPRESSED_BYTES_MAX",
-  "Headers per message": "server/records/record_batch.ts HEADERS_MAX",
-  "Headers per compressed batch": "server/records/record_batch.ts BATCH_HEADERS_MAX",
+  "Headers per message": "wire/batch_header.ts HEADERS_MAX",
+  "Headers per compressed batch": "wire/batch_header.ts BATCH_HEADERS_MAX",
   "Elements per Kafka request": "server/protocols/kafka/codec/decoder.ts ELEMENTS_MAX",
   "JSON values per HTTP produce request":
     "server/protocols/http/common/json_limit.ts MESSAGES_VALUES_MAX",

@@ -58,8 +58,6 @@ const STEPS: Record<string, (scene: Scene) => Promise<void>> = {
       inside topics create logs; inside put logs kept; docker rm -fv ${NAME}`);
     assert.equal(await run(`docker run --rm ${VOLUME} ${NAME} dump logs`), "kept");
     const refusals = {
-      [`-v ${NAME}:/data ${NAME} serve --memory 1GiB`]: /with WALRUS_DATA_DIR=\/data/,
-      [`${VOLUME} -e WALRUS_DATA_DIR=/tmp/new ${NAME}`]: /set WALRUS_DATA_DIR=\/var\/lib\/walrus/,
       [`${VOLUME} -e WALRUS_NODE_ID=1 ${NAME}`]: /use --node-id 2/,
       [`-e WALRUS_DATA_DIR=/mnt ${NAME}`]: /uid 65532/,
       [`${NAME} serve --cluster-password-file /etc/shadow`]: /uid 65532/,

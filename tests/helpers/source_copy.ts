@@ -10,7 +10,18 @@ import { dirname } from "node:path";
 
 /** The files and directories that `main.ts` needs. */
 export const PROGRAM_PATHS: readonly string[] = [
-  ...["world", "ffi", "storage", "raft", "client", "server", "console", "cli", "docs/operating"],
+  ...[
+    "world",
+    "ffi",
+    "storage",
+    "raft",
+    "wire",
+    "client",
+    "server",
+    "console",
+    "cli",
+    "docs/operating",
+  ],
   ...["main.ts", "deno.json", "deno.lock"],
 ];
 

@@ -23,6 +23,7 @@ const PARTS: readonly string[] = [
   "ffi",
   "storage",
   "raft",
+  "wire",
   "client",
   "server",
   "console",

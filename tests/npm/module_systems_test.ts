@@ -17,7 +17,7 @@ const USE = `async function use() {
   await node.stop();
   const log = await Walrus.open({ dataDir: "log-" + process.pid });
   await log.appendForTopic("t", message.json());
-  const entry = await log.readNext("t");
+  const entry = await log.readNext("t", { checkpoint: true });
   await log.close();
   return new TextDecoder().decode(entry);
 }`;
@@ -93,7 +93,7 @@ for (const [name, { command, file, install, restore, setUp }] of Object.entries(
       const work = async () => {
         await log.appendForTopic("t", new Uint8Array(3e6));
         await log.batchAppendForTopic("t", []);
-        for (let i = 0; i < 50; i++) await log.appendForTopic("t", "a").then(() => log.readNext("t"));
+        for (let i = 0; i < 50; i++) await log.appendForTopic("t", "a").then(() => log.readNext("t", { checkpoint: true }));
       };
       ${install}; await work(); await use(); ${restore}; await work(); await log.close();
     }${name === "Jest" ? ", 120000" : ""})`;

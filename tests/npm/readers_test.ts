@@ -1,6 +1,6 @@
 /**
- * The table of docs/guides/readers.md as a test. It combines each reader with each way to consume
- * it and each ending, in a real program on Node.js and on Deno (`programs/readers.js`).
+ * Combines each reader with each way to consume it and each ending, in
+ * a real program on Node.js and on Deno (`programs/readers.js`).
  *
  * An entry is *lost* if the program has not processed it, and its reader won't deliver it again.
  */
@@ -14,8 +14,8 @@ import { until } from "../cluster/load.ts";
 import { startTestNode } from "../helpers/test_node.ts";
 import { blocksIn, Project } from "./project.ts";
 
-const RXJS = "rxjs@7.8.2";
-const BLOCKS = blocksIn("docs/guides/readers.md");
+const LIBRARIES = "rxjs@7.8.2 p-map@7.0.3";
+const BLOCKS = blocksIn("docs/guides/consumers.md");
 const RUNTIMES = { Node: "node", Deno: `${Deno.execPath()} run -q -A` } as const;
 const IDS = Array.from({ length: 40 }, (_, id) => id);
 /** For the ending `trim`: the reader is at the first offset, and the log starts at the second. */
@@ -31,7 +31,7 @@ interface Case {
   readonly reader: string;
   readonly way: string;
   readonly ending: typeof ENDINGS[number];
-  /** Whether the program omits `autoCommit: false` or `autoAccept: false`. */
+  /** Whether the program omits `autoCommit` or `autoAccept`, and never commits. */
   readonly isNaive?: boolean;
 }
 
@@ -50,7 +50,9 @@ Deno.test.beforeAll(async () => {
   project.write("package.json", '{ "type": "module" }');
   project.write("readers.js", Deno.readTextFileSync(`${ROOT}tests/npm/programs/readers.js`));
   await buildLibraryPackage(project.folder);
-  await project.run(`npm install --ignore-scripts --no-audit --prefer-offline ./*.tgz ${RXJS}`);
+  await project.run(
+    `npm install --ignore-scripts --no-audit --prefer-offline ./*.tgz ${LIBRARIES}`,
+  );
 });
 Deno.test.afterAll(() => Deno.remove(project.folder, { recursive: true }));
 
@@ -95,7 +97,7 @@ async function remainingIdsOf(client: WalrusClient, each: NamedCase): Promise<nu
   return ids;
 }
 
-/** Returns the entries whose deletion was reported, as the guide's table says. */
+/** Returns the entries whose deletion was reported. */
 async function reportedIdsOf(
   client: WalrusClient,
   each: NamedCase & { warnings: string },
@@ -180,7 +182,7 @@ Deno.test("The guide's RxJS retry logs each error, and ends after close()", asyn
 });
 
 Deno.test("The guide's race with a timeout loses no message, and gets no warning", async () => {
-  const setup = `const loop = client.tail("orders", { group: "billing" });
+  const setup = `const loop = client.tail("orders", { group: "billing", autoCommit: true });
     function bill(message) {
       console.log(message.text());
       if (message.offset === 2) setTimeout(1200).then(() => client.produce("orders", "d"));
@@ -198,21 +200,26 @@ for (const [name, runtime] of Object.entries(RUNTIMES)) {
     });
   }
 
-  Deno.test(`A naive consumer on ${name} gets a warning, if it can be recognized`, async () => {
-    const readers = [...GROUP_READERS, ...QUEUE_READERS];
-    const naive = (way: string) =>
-      readers.map((reader): Case => ({ reader, way, ending: "kill", isNaive: true }));
-    const recognized: Case[] = [
-      ...["RxJS", "bare pipeline", "buffer"].flatMap(naive),
-      { reader: "tail", way: "RxJS out of order", ending: "kill" },
-    ];
-    const outcomes = await run(runtime, [...recognized, ...naive("stream")]);
-    for (const { title, warnings } of outcomes.slice(0, recognized.length)) {
-      assert.match(warnings, /Set autoCommit: false|et autoAccept: false|Commit in order/, title);
+  Deno.test(`A consumer on ${name} that sets no option is refused, and loses nothing`, async () => {
+    const cases = [...GROUP_READERS, ...QUEUE_READERS].flatMap((reader) =>
+      [...WAYS, "bare pipeline", "p-map"].map((way): Case => (
+        { reader, way, ending: "exception", isNaive: true }
+      ))
+    );
+    for (const { lost, title, warnings } of await run(runtime, cases)) {
+      assert.deepEqual(lost, [], title);
+      assert.match(warnings, /To iterate over this loop, set auto(Commit|Accept)/, title);
     }
-    // The guide names this spelling. Its loss also shows that this test can see one.
-    for (const { lost, title } of outcomes.slice(recognized.length)) {
-      assert(lost.length > 0, `${title} lost nothing`);
-    }
+  });
+
+  Deno.test(`A consumer on ${name} that commits out of order gets a warning`, async () => {
+    const [outcome] = await run(runtime, [{
+      reader: "tail",
+      way: "RxJS out of order",
+      ending: "kill",
+    }]);
+    assert.match(outcome!.warnings, /Commit in order/);
+    // This also shows that the test can see a loss.
+    assert(outcome!.lost.length > 0);
   });
 }

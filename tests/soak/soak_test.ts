@@ -117,7 +117,7 @@ async function soak(t: Deno.TestContext, folder: string): Promise<void> {
     await admin.http("PUT /v1/users/soak", { password: PASSWORD });
     const add = [{ operation: "alter", resource: "cluster", name: "" }];
     await admin.http("POST /v1/users/soak/acls", { add });
-    for (const [topic, options] of Object.entries(TOPICS)) await admin.register(topic, options);
+    for (const [topic, options] of Object.entries(TOPICS)) await admin.createTopic(topic, options);
     const summaries = await runAll([
       kafkaWorkload(addresses, authority),
       ...WORKLOADS,

@@ -1,5 +1,5 @@
 import { deepEqual, ok, rejects, strictEqual } from "node:assert/strict";
-import { FrameReader } from "../../../client/wire/mod.ts";
+import { FrameReader } from "../../../wire/mod.ts";
 import { encodeResponse } from "../../../server/protocols/kafka/frames.ts";
 import { concatBytes } from "../../../world/mod.ts";
 import { skippable } from "../../../tests/helpers/world/mod.ts";

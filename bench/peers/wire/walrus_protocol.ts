@@ -5,7 +5,7 @@
  */
 
 import { WalrusClient } from "../../../client/mod.ts";
-import { RequestWriter } from "../../../client/wire/mod.ts";
+import { RequestWriter } from "../../../wire/mod.ts";
 import { LONG_TIMEOUT } from "../../../tests/helpers/client/mod.ts";
 import { type ResponseRule, text, type WireProtocol } from "./protocol.ts";
 
@@ -54,7 +54,7 @@ export class PartitionsProtocol extends WalrusProtocol {
 
   override async prepare(port: number): Promise<void> {
     await using client = await WalrusClient.connect(`127.0.0.1:${port}`, LONG_TIMEOUT);
-    await client.register(this.topic, { partitions: this.variants });
+    await client.createTopic(this.topic, { partitions: this.variants });
   }
 
   protected override nameOf(partition: number): string {

@@ -66,7 +66,7 @@ const RULES: readonly TopicRule[] = [
     check({ keyless }, { topic }) {
       if (keyless.length === 0 || !isCompacted(topic)) return null;
       const text =
-        `${topic.name} is compacted: send messages with a key, using HTTP or a Kafka client`;
+        `${topic.name} is compacted: send messages with a key, as in walrus cli put --key, over HTTP or with a Kafka client`;
       return new RecordBatchError("INVALID_RECORD", text, keyless);
     },
   },

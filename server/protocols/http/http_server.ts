@@ -33,6 +33,7 @@ import { urlOf } from "./request_target.ts";
 import type { HttpDeps } from "./common/http_deps.ts";
 import type { App } from "./common/routes.ts";
 import { BufferedResponse, HeaderFields, LazyRequest } from "./common/exchange.ts";
+import { BatchOrder } from "./common/batch_order.ts";
 import { shareWith } from "./common/cors.ts";
 
 /** Maximum size of the request line and headers, in bytes. */
@@ -49,6 +50,7 @@ export class HttpServer implements SessionServer {
   readonly #sessions: WeakMap<object, HttpSession> = new WeakMap();
   readonly #app: App;
   readonly #bodyBytesMax: number;
+  readonly #batchOrder = new BatchOrder();
   #date = { second: NaN, text: "" };
 
   constructor(deps: HttpDeps) {
@@ -120,7 +122,11 @@ export class HttpServer implements SessionServer {
     let handled: Response;
     try {
       handled = typeof url === "string"
-        ? await this.#app.fetch(request.asRequest(), { session, largeValues })
+        ? await this.#app.fetch(request.asRequest(), {
+          session,
+          largeValues,
+          batchOrder: this.#batchOrder,
+        })
         : problemResponse(url);
     } finally {
       // Y5: release the body only after the handler returns. The handler holds it even if the

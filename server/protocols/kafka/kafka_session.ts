@@ -19,7 +19,7 @@
  * @module
  */
 
-import { FrameReader, type FrameStatus } from "../../../client/wire/mod.ts";
+import { FrameReader, type FrameStatus } from "../../../wire/mod.ts";
 import { hostOf, runSync, type Steps } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { isBug } from "../../common/mod.ts";

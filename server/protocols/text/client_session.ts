@@ -13,7 +13,7 @@
  * @module
  */
 
-import type { NodeMetrics, TopicState } from "../../../client/wire/report_types.ts";
+import type { NodeMetrics, TopicState } from "../../../wire/report_types.ts";
 import {
   CLOSING_SUFFIX,
   FrameReader,
@@ -22,7 +22,7 @@ import {
   type RequestKind,
   ResponseWriter,
   type TopicNames,
-} from "../../../client/wire/mod.ts";
+} from "../../../wire/mod.ts";
 import { RecordReader } from "../../../storage/mod.ts";
 import { type Clock, hostOf, type Scheduler, unreachable } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";

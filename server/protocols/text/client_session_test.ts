@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
-import type { NodeMetrics, TopicState } from "../../../client/wire/report_types.ts";
-import { RequestWriter } from "../../../client/wire/mod.ts";
+import type { NodeMetrics, TopicState } from "../../../wire/report_types.ts";
+import { RequestWriter } from "../../../wire/mod.ts";
 import { DiskFullError, RecordBatchBuilder } from "../../../storage/mod.ts";
 import { concatBytes, TURN_MS } from "../../../world/mod.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { CLOSING_SUFFIX, parseRequest, Request, ResponseWriter } from "../../../client/wire/mod.ts";
+import { CLOSING_SUFFIX, parseRequest, Request, ResponseWriter } from "../../../wire/mod.ts";
 import {
   MAX_PASSWORD_BYTES,
   TOKEN_BYTES_MAX,

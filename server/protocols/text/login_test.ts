@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { FrameWriter } from "../../../client/wire/mod.ts";
+import { FrameWriter } from "../../../wire/mod.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { RealRandom } from "../../../world/real/mod.ts";
 import { SeededRandom, SimClock } from "../../../tests/sim/world/mod.ts";

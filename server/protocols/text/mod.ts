@@ -1,6 +1,6 @@
 /**
  * The server side of the text protocol: it parses and batches requests, and responds in order. Uses
- * `broker/` and the wire codec in `client/`.
+ * `broker/` and the codec in `wire/`.
  *
  * @module
  */

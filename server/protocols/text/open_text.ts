@@ -4,7 +4,7 @@
  * @module
  */
 
-import { IDLE_BUFFER_BYTES, TopicNames } from "../../../client/wire/mod.ts";
+import { IDLE_BUFFER_BYTES, TopicNames } from "../../../wire/mod.ts";
 import { assert } from "../../../world/mod.ts";
 import { IDLE_SESSION_BYTES_MAX, type OpenSession } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";

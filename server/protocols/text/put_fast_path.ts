@@ -12,7 +12,7 @@
  * @module
  */
 
-import { ResponseWriter } from "../../../client/wire/mod.ts";
+import { ResponseWriter } from "../../../wire/mod.ts";
 import type { DirectConnection } from "../../../world/mod.ts";
 import type { Flow, PutWaiter } from "../../partitions/mod.ts";
 import type { Access } from "../../auth/mod.ts";

@@ -1,6 +1,6 @@
 import { Scheduler } from "../../../world/mod.ts";
 import assert from "node:assert/strict";
-import { RequestWriter } from "../../../client/wire/mod.ts";
+import { RequestWriter } from "../../../wire/mod.ts";
 import { batchOf, DiskFullError } from "../../../storage/mod.ts";
 import { type Broker, unavailableBroker } from "../../broker/mod.ts";
 import type { BatchWaiter, DataWait, FetchedMessages } from "../../partitions/mod.ts";

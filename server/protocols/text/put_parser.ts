@@ -5,12 +5,7 @@
  */
 
 import { getU32 } from "../../../world/mod.ts";
-import {
-  FRAME_HEADER_BYTES,
-  parseRequest,
-  Request,
-  type TopicNames,
-} from "../../../client/wire/mod.ts";
+import { FRAME_HEADER_BYTES, parseRequest, Request, type TopicNames } from "../../../wire/mod.ts";
 
 /** Maximum number of `PUT`s per read on the fast path. */
 export const PUTS_MAX = 1024;

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { FrameReader, RequestWriter } from "../../../client/wire/mod.ts";
+import { FrameReader, RequestWriter } from "../../../wire/mod.ts";
 import { type Connection, parseAddress, silentLogger, sleep } from "../../../world/mod.ts";
 import { SeededRandom, SimClock, SimDrive, SimNetwork } from "../../../tests/sim/world/mod.ts";
 import { FAILURE_TIMEOUT_MS_DEFAULT, NODE_SETTINGS } from "../../common/mod.ts";

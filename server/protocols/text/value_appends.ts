@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ResponseWriter } from "../../../client/wire/mod.ts";
+import type { ResponseWriter } from "../../../wire/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { RejectedValuesError } from "../../partitions/mod.ts";
 import type { ClientConnection } from "../mod.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { ResponseWriter } from "../../../client/wire/mod.ts";
+import { ResponseWriter } from "../../../wire/mod.ts";
 import { DiskFullError } from "../../../storage/mod.ts";
 import { Flow } from "../../partitions/mod.ts";
 import { ClientMeter } from "../client_meter.ts";

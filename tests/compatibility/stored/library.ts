@@ -35,7 +35,7 @@ function withLibrary<T>(
 export function freezeLibrary(): Promise<FrozenLibrary> {
   return withLibrary({}, async (walrus, drive) => {
     await walrus.batchAppendForTopic("t", ["a", "b"]);
-    await walrus.readNext("t");
+    await walrus.readNext("t", { checkpoint: true });
     await walrus.appendForTopic("t", "c");
     return { files: filesOf(drive), unread: ["b", "c"] };
   });
@@ -47,7 +47,7 @@ export function checkLibrary({ files, unread }: FrozenLibrary): Promise<string[]
     await walrus.appendForTopic("t", "new");
     const current = [];
     while (true) {
-      const entry = await walrus.readNext("t");
+      const entry = await walrus.readNext("t", { checkpoint: true });
       if (!entry) break;
       current.push(new TextDecoder().decode(entry));
     }

@@ -12,7 +12,7 @@ import {
   type Listener,
   type Network,
 } from "../../../world/network.ts";
-import { FrameReader, parseRequest, Request, ResponseWriter } from "../../../client/wire/mod.ts";
+import { FrameReader, parseRequest, Request, ResponseWriter } from "../../../wire/mod.ts";
 
 /** How the node handles requests. */
 export type FakeBehaviour =

@@ -102,7 +102,7 @@ export function openWalrusOn(
 export async function drain(walrus: Walrus, topic: string): Promise<string[]> {
   const texts: string[] = [];
   for (;;) {
-    const entry = await walrus.readNext(topic);
+    const entry = await walrus.readNext(topic, { checkpoint: true });
     if (entry === null) return texts;
     texts.push(new TextDecoder().decode(entry));
   }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { FrameReader, FrameWriter } from "../../../client/wire/mod.ts";
+import { FrameReader, FrameWriter } from "../../../wire/mod.ts";
 import { assert, type Connection, type DirectConnection } from "../../../world/mod.ts";
 import { pushBytes } from "./push_bytes.ts";
 

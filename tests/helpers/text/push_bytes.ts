@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { FrameReader } from "../../../client/wire/mod.ts";
+import type { FrameReader } from "../../../wire/mod.ts";
 
 /** Copies `source` into the reader's buffer, as one or more reads. */
 export function pushBytes(reader: FrameReader, source: Uint8Array): void {

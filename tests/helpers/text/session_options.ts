@@ -4,7 +4,7 @@
  * @module
  */
 
-import { TopicNames } from "../../../client/wire/mod.ts";
+import { TopicNames } from "../../../wire/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
 import type { AcceptedClient, SessionBudgets } from "../../../server/protocols/mod.ts";

@@ -37,7 +37,7 @@ for (let round = 0; round < count / partitions; round++) {
 }
 // Each send is a record batch, so each poll returns one message.
 const onPoll = meter("polls");
-for await (const _ of client.tail(topic, { group: topic, from: "earliest", maxBytes: 1 })) {
+for await (const _ of client.tail(topic, { group: topic, autoCommit: true, maxBytes: 1 })) {
   if (await onPoll()) break;
 }
 const onJob = meter("jobs");

@@ -14,13 +14,13 @@ await client.createTopic("orders");
 await Promise.all([print(), copy()]);
 
 async function print() {
-  for await (const message of client.tail("orders", { group: "billing", from: "earliest" })) {
+  for await (const message of client.tail("orders", { group: "billing", autoCommit: true })) {
     process.stdout.write(`${message.text()}\n`);
   }
 }
 
 async function copy() {
-  for await (const message of client.tail("orders", { group: "copier", from: "earliest" })) {
+  for await (const message of client.tail("orders", { group: "copier", autoCommit: true })) {
     await client.transaction(async (transaction) => {
       for (const each of [message, ...await transaction.read("orders")]) {
         transaction.put("copies", each);

@@ -9,9 +9,10 @@ import { pipeline } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 
 // Only the test's project has these packages, so the repository's type check must not follow them.
-const [{ Walrus }, { WalrusClient }, { concatMap, from, mergeMap }] = await Promise.all(
-  ["@walrus/walrus", "@walrus/walrus/client", "rxjs"].map((name) => import(name)),
-);
+const [{ Walrus }, { WalrusClient }, { concatMap, from, mergeMap }, { default: pMap }] =
+  await Promise.all(
+    ["@walrus/walrus", "@walrus/walrus/client", "rxjs", "p-map"].map((name) => import(name)),
+  );
 
 const [address, cases] = [process.argv[2], JSON.parse(process.argv[3])];
 const LAST_ID = 25;
@@ -35,7 +36,7 @@ function say(line) {
  * Returns a reader. `loop()` iterates over it, and `settle(items)` marks items as done. It is
  * `isOrdered` if that includes the earlier ones. With `isManual`, the loop marks nothing itself.
  */
-async function open({ name, reader, ending }, isManual) {
+async function open({ name, reader, ending, isNaive }, isManual) {
   if (reader.startsWith("log.")) {
     const log = await Walrus.open({ dataDir: `logs/${name}` });
     return {
@@ -56,13 +57,12 @@ async function open({ name, reader, ending }, isManual) {
     const options = {
       ...shared,
       group: name,
-      from: "earliest",
-      ...isManual && { autoCommit: false },
+      ...!isNaive && { autoCommit: !isManual },
     };
     const loop = client[reader](name, reader === "tail" ? options : { ...options, ...BATCH });
     return { isOrdered: true, loop: () => loop, settle: (items) => loop.commit(items), close };
   }
-  const options = { ...shared, leaseMs: 3000, ...isManual && { autoAccept: false } };
+  const options = { ...shared, leaseMs: 3000, ...!isNaive && { autoAccept: !isManual } };
   const queue = client.queue(name, name, options);
   return {
     queue,
@@ -73,7 +73,7 @@ async function open({ name, reader, ending }, isManual) {
 }
 
 /**
- * The ways to consume, as docs/guides/readers.md spells them. `work(item)` processes one item.
+ * The ways to consume, as docs/guides/consumers.md spells them. `work(item)` processes one item.
  * `left` aborts when the program is to leave its loop.
  */
 const WAYS = {
@@ -92,6 +92,8 @@ const WAYS = {
     buffered(source, left, (items) => Promise.all(items.map(work))),
   stream: (source, context) => piped(Readable.from(source.loop()), source, context),
   "bare pipeline": (source, context) => piped(source.loop(), source, context),
+  "p-map": (source, context) =>
+    pMap(source.loop(), (value) => processValue(source, context, value), { concurrency: 5 }),
   RxJS: (source, context) => observed(source.isOrdered ? concatMap : mergeMap, source, context),
   "RxJS out of order": (source, context) => observed(mergeMap, source, context),
   each: ({ queue }, { work }) => queue.each(work, { concurrency: 5 }),
@@ -141,8 +143,7 @@ function observed(operator, source, context) {
 async function run(testCase) {
   const { ending, isNaive, name, way } = testCase;
   const source = await open(testCase, !isNaive && way !== "one at a time" && way !== "each");
-  // A naive stream leaves everything to the loop. A naive buffer settles, as its author is used to.
-  if (isNaive && way !== "buffer") source.settle = () => {};
+  if (isNaive) source.settle = () => {};
   const leaving = new AbortController();
   const work = async (item) => {
     const id = Number(item.text());
@@ -157,6 +158,7 @@ async function run(testCase) {
     say({ name, id });
   };
   await WAYS[way](source, { left: leaving.signal, work }).catch((error) => {
+    if (isNaive) return say({ name, isEnding: true, warning: error.message });
     const isPlanned = /planned|aborted/.test(error.message) || error.name === "LogClosedError";
     if (!isPlanned) throw error;
   });

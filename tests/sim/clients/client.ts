@@ -5,7 +5,7 @@
  * @module
  */
 
-import { FrameReader, RequestWriter } from "../../../client/wire/mod.ts";
+import { FrameReader, RequestWriter } from "../../../wire/mod.ts";
 import type { Connection } from "../../../world/mod.ts";
 import type { SimClock, SimNetwork } from "../world/mod.ts";
 import { CLIENT_PORT } from "../machine.ts";

@@ -7,7 +7,7 @@
  */
 
 import { fake } from "../../helpers/fake.ts";
-import { type Command, COMMAND_NAMES, RequestWriter } from "../../../client/wire/mod.ts";
+import { type Command, COMMAND_NAMES, RequestWriter } from "../../../wire/mod.ts";
 import { makeApp, openApiOf } from "../../../server/protocols/http/app.ts";
 import { encodeRequest } from "../../../server/protocols/kafka/client/mod.ts";
 import {

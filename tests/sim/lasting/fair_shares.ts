@@ -68,7 +68,7 @@ async function connect(
     body,
   });
   return async () => {
-    const response = await http.exchange(request, { timeoutMs: 30_000 });
+    const response = await http.exchange([request], { timeoutMs: 30_000 });
     if (response?.status !== 200) throw new Error(`HTTP status ${response?.status}`);
   };
 }

@@ -17,7 +17,7 @@ async function withJobs(count: number, options: Parameters<typeof workerCluster>
   const errors: JobError[] = [];
   const onError = (error: Error) => errors.push(error as JobError);
   const queue = (more: Parameters<typeof client.queue>[2] = {}) =>
-    client.queue("mails", "senders", { onError, ...more });
+    client.queue("mails", "senders", { onError, autoAccept: true, ...more });
   return { ...cluster, client, errors, queue };
 }
 
@@ -49,7 +49,7 @@ Deno.test("A bad argument of a result fails only that call", async () => {
 Deno.test("Workers share one listener of their signal, and log a repeated warning once", async () => {
   const { client, finish, run } = await withJobs(4);
   const { signal } = new AbortController();
-  const queue = client.queue("mails", "senders", { follow: false, signal });
+  const queue = client.queue("mails", "senders", { follow: false, signal, autoAccept: true });
   const working = [1, 2, 3].map(() => Array.fromAsync(queue));
   assert.equal(getEventListeners(signal, "abort").length, 1);
   const all = await run(Promise.all(working));

@@ -32,7 +32,11 @@ async function deploy(times: number, attempts: number): Promise<WorkerReport> {
   const startWorker = async (way: number) => {
     const { client, crash: exit } = await startProcess();
     const stopping = new AbortController();
-    const queue = client.queue("mails", "senders", { ...strict, signal: stopping.signal });
+    const queue = client.queue("mails", "senders", {
+      ...strict,
+      autoAccept: true,
+      signal: stopping.signal,
+    });
     let mustBreak = false;
     const loop = async () => {
       for await (const job of queue) {
@@ -125,7 +129,7 @@ Deno.test("The worker loop acquires and accepts fast jobs in batches, over persi
   const { finish, numbers, put, run, startProcess } = await workerCluster("batches");
   await run(put(3000));
   const { client, traffic } = await run(startProcess());
-  const queue = client.queue("mails", "senders", { onError: () => {} });
+  const queue = client.queue("mails", "senders", { autoAccept: true, onError: () => {} });
   await run((async () => {
     for await (const job of queue) if (numberOf(job) === 2000) break;
   })());

@@ -99,7 +99,7 @@ export async function workerCluster(
     return { host, client, traffic, crash };
   };
   const { client: admin } = await run(startProcess(addresses.slice(-1)));
-  await run(admin.register("mails", { partitions }));
+  await run(admin.createTopic("mails", { partitions }));
   await run(
     admin.http(`PUT ${PATH}`, { settings: { "share.release.backoff.mode": "off", ...settings } }),
   );

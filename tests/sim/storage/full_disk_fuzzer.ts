@@ -210,8 +210,8 @@ class FullDiskFuzzer {
     const maxBytes = this.#drawSize({ min: 1, max: 4 * MB });
     topic.readOffsetMax = Infinity;
     const payloads = this.#random.chance(0.3)
-      ? [await walrus.readNext(name)]
-      : await walrus.batchReadForTopic(name, { maxBytes });
+      ? [await walrus.readNext(name, { checkpoint: true })]
+      : await walrus.batchReadForTopic(name, { maxBytes, checkpoint: true });
     if (walrus !== this.#walrus) return;
     for (const payload of payloads) {
       const offset = topic.readOffset++;

@@ -33,6 +33,7 @@ Deno.test("A worker waits for its topic and a delay, and its retry option undoes
   clientCluster({}, async ({ client, clock }) => {
     const errors: Error[] = [];
     const queue = client.queue("later", "q", {
+      autoAccept: true,
       retry: { attempts: 2, backoffMs: 10 },
       onError: (error) => errors.push(error),
     });

@@ -11,7 +11,7 @@ import { testSeeds } from "../../helpers/world/mod.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { clientCluster, valuesOf } from "./client_cluster.ts";
 
-const GROUP = { group: "g", from: "earliest" } as const;
+const GROUP = { group: "g", autoCommit: true } as const;
 const MANUAL = { ...GROUP, autoCommit: false } as const;
 
 const numbers = (count: number) => Array.from({ length: count }, (_, i) => `${i}`);
@@ -76,15 +76,15 @@ Deno.test("A transaction commits a batch of several partitions together with its
   }));
 
 for (const name of ["t", "t/0"]) {
-  Deno.test(`A commit by the program ends the automatic commits of ${name}, and is reported`, () =>
+  Deno.test(`A commit by a handler ends the automatic commits of ${name}, and is reported`, () =>
     clientCluster({}, async ({ client, clock }) => {
       await client.produce("t", numbers(10));
       const errors: Error[] = [];
-      const options = { ...GROUP, follow: false, onError: (error: Error) => errors.push(error) };
-      for await (const { offset } of client.tail(name, options)) {
+      const options = { group: "g", follow: false, onError: (error: Error) => errors.push(error) };
+      await client.tail(name, options).each(async ({ offset }) => {
         if (offset === 2) await client.commit(name, 3, { group: "g" });
         if (offset === 8) await sleep(clock, 3000);
-      }
+      });
       await sleep(clock, 10_000);
       assert.deepEqual(await committed(client), [3]);
       assert.match(errors.join(), /^ClientError: .* Set autoCommit: false.$/);

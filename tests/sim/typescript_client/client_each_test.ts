@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import {
   InvalidRequestError,
+  type Queue,
   type ReceivedMessage,
   type TailOptions,
   UnknownTopicError,
@@ -200,36 +201,24 @@ Deno.test("each() rejects a loop without a group, or one that has started", () =
     await assert.rejects(loop.each(() => {}), InvalidRequestError);
   }));
 
-Deno.test("Each loop warns once of overlapping calls of next(), unless the program decides", () =>
-  clientCluster({}, async ({ client }) => {
-    await client.produce("t", ["a", "b", "c", "d", "e", "f"]);
-    let warnings: string[] = [];
-    const onError = ({ message }: Error) => warnings.push(message);
-    const tail = { from: "earliest", onError } as const;
-    const loops = (id: string, decides?: boolean): AsyncGenerator<unknown>[] => {
-      const committing = { ...tail, ...decides && { autoCommit: false } };
-      const accepting = { onError, ...decides && { autoAccept: false } };
-      return [
-        client.tail("t", committing),
-        client.tail("t", { ...committing, group: `tail-${id}` }),
-        client.batches("t", { ...committing, group: `batches-${id}`, maxMessages: 1 }),
-        client.queue("t", `jobs-${id}`, accepting)[Symbol.asyncIterator](),
-        client.queue("t", `bulk-${id}`, accepting).batches({ maxMessages: 1 }),
-      ];
-    };
-    const warningsOf = async (all: AsyncGenerator<unknown>[], concurrency: number) => {
-      warnings = [];
-      for (const loop of all) {
-        for (let round = 0; round < 2; round++) {
-          await Promise.all(Array.from({ length: concurrency }, () => loop.next()));
-        }
-        await loop.return(undefined);
-      }
-      return warnings.filter((text) => text.includes("next()")).length;
-    };
-    assert.equal(await warningsOf(loops("overlap"), 3), 5);
-    assert.equal(await warningsOf(loops("sequence"), 1), 0);
-    assert.equal(await warningsOf(loops("manual", true), 3), 0);
+Deno.test("Iterating without autoCommit or autoAccept throws before it takes a message", () =>
+  clientCluster({}, async ({ client, requests }) => {
+    await client.produce("t", ["a", "b"]);
+    const sent = requests.length;
+    const queue: Queue = client.queue("t", "jobs");
+    const loops: AsyncGenerator<unknown>[] = [
+      client.tail("t", { group: "g" }),
+      client.batches("t/0", { group: "g" }),
+      queue[Symbol.asyncIterator](),
+      queue.batches(),
+    ];
+    for (const loop of loops) {
+      await assert.rejects(loop.next(), /InvalidRequestError: .*each\(\).*: true, .*: false, /);
+    }
+    assert.equal(requests.length, sent);
+    const handled: unknown[] = [];
+    await client.tail("t", { group: "g", follow: false }).each((each) => handled.push(each.text()));
+    assert.deepEqual(handled, ["a", "b"]);
   }));
 
 Deno.test("each() retries only the messages of a batch that its handler has not committed", () =>

@@ -13,7 +13,7 @@ import { SeededRandom } from "../world/mod.ts";
 import { type ClientCluster, clientCluster, valuesOf } from "./client_cluster.ts";
 import type { GroupPage } from "../../../server/protocols/http/api.ts";
 
-const GROUP = { group: "g", from: "earliest" } as const;
+const GROUP = { group: "g", autoCommit: true } as const;
 
 type Handler = (message: Message, client: WalrusClient) => unknown;
 
@@ -210,7 +210,7 @@ Deno.test("A copier that starts before the log start offset skips nothing", () =
     await client.produce("t", ["a", "b", "c"]);
     await client.http("DELETE /v1/topics/t/messages?before=1");
     for await (
-      const message of client.tail("t", { group: "g", from: 0, follow: false, onTrimmed() {} })
+      const message of client.tail("t", { ...GROUP, from: 0, follow: false, onTrimmed() {} })
     ) {
       await client.transaction((transaction) => transaction.put("out", message), { message });
     }

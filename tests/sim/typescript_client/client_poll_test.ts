@@ -12,7 +12,9 @@ const range = (length: number) => Array.from({ length }, (_, index) => index);
 function follow({ client }: ClientCluster, options: TailOptions = {}) {
   const seen: Message[] = [];
   const run = async () => {
-    for await (const message of client.tail("t", { from: "earliest", ...options })) {
+    for await (
+      const message of client.tail("t", { from: "earliest", autoCommit: true, ...options })
+    ) {
       seen.push(message);
     }
   };

@@ -9,6 +9,8 @@ import { ReceivedMessage, type WalrusClient } from "../../../client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { clientCluster, valuesOf } from "./client_cluster.ts";
 import { sendHttp } from "../clients/http_client.ts";
+import { testSeeds } from "../../helpers/world/mod.ts";
+import { SeededRandom } from "../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -175,4 +177,47 @@ Deno.test("POST produce rejects a body that doesn't match its partitions", () =>
       assert.match(json.detail, detail);
     }
     assert.deepEqual(await stored(cluster.client), []);
+  }));
+
+for (const seed of testSeeds(4)) {
+  Deno.test(`Overlapping batches are stored once and in order, despite faults (seed ${seed})`, () =>
+    clientCluster({ nodes: 3, timeoutMs: 60_000 }, async ({ client, clock, faults, machines }) => {
+      const random = new SeededRandom(seed);
+      let [inFlight, inFlightMax] = [0, 0];
+      await client.produce("t", "first");
+      faults.isLost = (line) => {
+        if (isProduce(line)) inFlightMax = Math.max(inFlightMax, ++inFlight);
+        clock.after(0.1, () => inFlight = 0);
+        return isProduce(line) && random.chance(0.15);
+      };
+      const victim = machines[random.below(3)]!;
+      clock.after(random.between(0, 60), () => victim.kill());
+      const values = Array.from({ length: 60 }, (_, i) => `${i}`);
+      const padded = values.map((value) => ({ value, headers: { pad: new Uint8Array(150_000) } }));
+      const places = await client.produceMany("t", padded);
+      assert.deepEqual(places.map(({ offset }) => offset), values.map((_, i) => i + 1));
+      assert.deepEqual(await stored(client), ["first", ...values]);
+      assert.ok(inFlightMax > 1 && inFlightMax <= 5, `${inFlightMax} batches began at once`);
+    }));
+}
+
+Deno.test("produceMany() fails only the rejected message of overlapping batches", () =>
+  clientCluster({}, async ({ client }) => {
+    await client.produce("t", "first");
+    const messages = Array.from({ length: 30 }, (_, i) => (
+      {
+        value: `${i}`,
+        headers: { pad: new Uint8Array(150_000) },
+        ...i === 7 && { timestampMs: 9e15 },
+      }
+    ));
+    const { results } = await client.produceMany("t", messages).catch((error) => error);
+    assert.deepEqual(
+      results.flatMap((each: unknown, i: number) => each instanceof Error ? i : []),
+      [7],
+    );
+    assert.deepEqual(await stored(client), [
+      "first",
+      ...messages.toSpliced(7, 1).map(({ value }) => value),
+    ]);
   }));

@@ -20,7 +20,7 @@ import { openTransaction } from "../clients/open_transaction.ts";
 
 const read = async (client: WalrusClient, options: TailOptions = {}) =>
   valuesOf(
-    await Array.fromAsync(client.tail("t", { from: "earliest", follow: false, ...options })),
+    await Array.fromAsync(client.tail("t", { follow: false, autoCommit: true, ...options })),
   );
 const committed = async (client: WalrusClient) =>
   (await client.offsets("t", { group: "g" })).map(({ committedOffset }) => committedOffset);
@@ -81,7 +81,7 @@ Deno.test("tail() reads added partitions, and sends no requests after its loop e
     const messages = client.tail("t");
     const first = messages.next();
     await sleep(clock, 100);
-    await client.register("t", { partitions: 3 });
+    await client.alterTopic("t", { partitions: 3 });
     await client.produce("t/2", "new");
     assert.equal((await first).value!.partition, 2);
     const waiting = messages.next();
@@ -98,7 +98,9 @@ Deno.test("tail() with a group commits processed offsets at its start, while it 
     assert.deepEqual(await read(client, { group: "g", from: "latest" }), []);
     assert.deepEqual(await committed(client), [0, 0]);
     await client.produce("t/1", ["a", "b", "c", "d"]);
-    for await (const { offset } of client.tail("t", { group: "g", from: "latest" })) {
+    for await (
+      const { offset } of client.tail("t", { group: "g", from: "latest", autoCommit: true })
+    ) {
       if (offset === 2) break;
       if (offset === 0) continue;
       await sleep(clock, 2000);
@@ -126,7 +128,7 @@ Deno.test("tail() does not commit a start offset that is out of range", () =>
 Deno.test("tail() with a group reads a partition that was added between two runs from its start", () =>
   clientCluster({}, async ({ client }) => {
     await read(client, { group: "g", from: "latest" });
-    await client.register("t", { partitions: 2 });
+    await client.alterTopic("t", { partitions: 2 });
     await client.produce("t/1", "new");
     assert.deepEqual(await read(client, { group: "g", from: "latest" }), ["new"]);
   }));
@@ -252,3 +254,44 @@ Deno.test("HTTP accepts batches in any codec, rejects corrupt ones, and returns 
     );
   });
 });
+
+Deno.test("tail() with from: -n counts messages, and not transaction markers", () =>
+  clientCluster({}, async ({ client }) => {
+    for (const value of "abcdef") await client.transaction((each) => each.put("t", value));
+    const last = async (from: number) =>
+      valuesOf(await Array.fromAsync(client.tail("t", { from, follow: false }))).join("");
+    assert.deepEqual([await last(-1), await last(-4), await last(-7)], ["f", "cdef", "abcdef"]);
+  }));
+
+Deno.test("tail() with follow: false reads from the start to the end that it found", () =>
+  clientCluster({}, async ({ client }) => {
+    await client.produce("t", "a");
+    await client.produce("t", "b");
+    await client.produce("t", "c");
+    const seen = [];
+    // The third response also has a copy.
+    for await (const message of client.tail("t", { follow: false, maxBytes: 100 })) {
+      seen.push(message.text());
+      await client.produce("t", message);
+    }
+    assert.deepEqual(seen, ["a", "b", "c"]);
+    assert.deepEqual(valuesOf(await Array.fromAsync(client.tail("t", { until: 2 }))), ["a", "b"]);
+  }));
+
+Deno.test("A message's text methods throw for invalid UTF-8, and keep a byte order mark", () =>
+  clientCluster({}, async ({ client }) => {
+    const bytes = Uint8Array.of(0xc8);
+    await client.produce("t", [{ key: bytes, value: bytes, headers: { h: bytes } }, "\ufeff7"]);
+    const [binary, marked] = (await client.fetch("t", 0)).messages;
+    for (
+      const read of [
+        () => binary!.text(),
+        () => binary!.keyText(),
+        () => binary!.header("h"),
+        () => binary!.json(),
+      ]
+    ) {
+      assert.throws(read, /at offset 0 of partition 0 is not/);
+    }
+    assert.deepEqual([marked!.text(), marked!.json()], ["\ufeff7", 7]);
+  }));

@@ -73,11 +73,11 @@ export async function createTopics(
 ): Promise<void> {
   const ageMs = Math.round(durationMs / SEGMENTS);
   await using admin = await primary.connect();
-  await admin.register(BULK_TOPIC.name, { partitions: BULK_TOPIC.partitions });
+  await admin.createTopic(BULK_TOPIC.name, { partitions: BULK_TOPIC.partitions });
   for (const client of clients) {
     for (const [name, { partitions, policy }] of Object.entries(TOPICS)) {
       const settings = { "segment.ms": `${ageMs}`, "cleanup.policy": policy };
-      await admin.register(`${client}-${name}`, { partitions, settings });
+      await admin.createTopic(`${client}-${name}`, { partitions, settings });
     }
   }
 }

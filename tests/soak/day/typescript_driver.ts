@@ -35,7 +35,7 @@ function deliver(topic: string, message: ReceivedMessage): void {
 /** Two members run in one process, so that the order of the output is the order of processing. */
 async function consume(): Promise<void> {
   const [plain, batching] = [await connect(), await connect()];
-  const options = { group: user, from: "earliest" } as const;
+  const options = { group: user, autoCommit: true } as const;
   await Promise.all([
     ...topics.map(async (topic) => {
       for await (const message of plain.tail(topic, options)) deliver(topic, message);

@@ -13,7 +13,7 @@ const fieldsOf = (message) => message.text().split(" ", 2).map(Number);
 const done = (message) => process.stdout.write(`done ${fieldsOf(message)[0]}\n`);
 const sleeper = new Int32Array(new SharedArrayBuffer(4));
 const block = (message) => Atomics.wait(sleeper, 0, 0, fieldsOf(message)[1]);
-const options = { group: role, from: "earliest" };
+const options = { group: role, autoCommit: true };
 
 const ROLES = {
   async member() {

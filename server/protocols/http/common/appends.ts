@@ -7,9 +7,9 @@
  */
 
 import { createHash } from "node:crypto";
-import { partitionOfKey } from "../../../../client/wire/mod.ts";
+import { partitionOfKey } from "../../../../wire/mod.ts";
 import { type Crc32c, TooLargeError } from "../../../../storage/mod.ts";
-import { type Clock, readLines } from "../../../../world/mod.ts";
+import { type Clock, LineReader, NotTextError } from "../../../../world/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { errorCodeOf, explicitValueOf, UnknownTopicError } from "../../../common/mod.ts";
 import {
@@ -36,11 +36,6 @@ const BATCH_HEAD_BYTES = 64 * 1024;
  * Target size of a batch of lines, in bytes. A smaller batch is sent if no more input is available.
  */
 const LINES_BATCH_BYTES = 256 * 1024;
-/**
- * Count each line's line feed as released memory, too. Otherwise the accounting of a long stream
- * would leak.
- */
-const LINE_END_BYTES = 1;
 /** Maximum number of in-flight batches per line stream. */
 const LINES_BATCHES_MAX = 8;
 /** Maximum record overhead per line, in bytes. */
@@ -325,15 +320,28 @@ export async function appendLines(
     deps.maxFrameBytes - BATCH_HEAD_BYTES,
   );
   const appender = new LineAppender(deps, { batchBytesMax, onStored, partition });
-  try {
-    for await (const line of readLines(lines, { lengthBytesMax: deps.maxFrameBytes })) {
-      await appender.add(line);
+  const reader = new LineReader({ lengthBytesMax: deps.maxFrameBytes });
+  const addLines = async () => {
+    for (let restBytes = reader.restBytes; reader.next(); restBytes = reader.restBytes) {
+      const line = reader.bytes.subarray(reader.start, reader.end);
+      if (!appender.hasRoomFor(line)) await appender.sendInOrder();
+      appender.add(line, restBytes - reader.restBytes);
     }
+  };
+  try {
+    for await (const chunk of lines) {
+      reader.push(chunk);
+      await addLines();
+    }
+    reader.finish();
+    await addLines();
     await appender.end();
   } catch (error) {
     await appender.end().catch(() => {});
     const cause = error instanceof RangeError
       ? new TooLargeError(`a line exceeds ${deps.maxFrameBytes} bytes`)
+      : error instanceof NotTextError
+      ? invalidRequest(error.message)
       : error;
     throw appender.errorFor(cause);
   }
@@ -349,7 +357,7 @@ class LineAppender {
   readonly #appends: OrderedAppends;
   readonly #inFlight: Set<Promise<void>> = new Set();
   #writer = new BatchWriter();
-  #lines = 0;
+  #timestampMs = 0;
   #bytes = 0;
   #failure: { error: unknown } | null = null;
   /** Resolves when all batches sent so far have completed. */
@@ -380,17 +388,25 @@ class LineAppender {
     this.#appends = deps.broker.openAppends();
   }
 
-  async add(line: Uint8Array): Promise<void> {
+  /** Whether the line fits into the current batch. */
+  hasRoomFor(line: Uint8Array): boolean {
     const grownBytes = this.#writer.lengthBytes + line.length + LINE_HEAD_BYTES_MAX;
-    if (this.#lines > 0 && grownBytes > this.#batchBytesMax) await this.#sendInOrder();
+    return this.#writer.count === 0 ||
+      (this.#bytes < LINES_BATCH_BYTES && grownBytes <= this.#batchBytesMax);
+  }
+
+  /** @param bodyBytes The size of the line in the body, with its line ending. */
+  add(line: Uint8Array, bodyBytes: number): void {
     if (this.#failure !== null) throw this.#failure.error;
-    const { clock } = this.#deps;
-    // Lines that arrived in the same read are added before this callback runs.
-    if (this.#lines === 0) clock.soon(() => this.#send());
-    const position = { offset: this.#lines++, timestampMs: Math.round(clock.wallMs()) };
-    this.#writer.addFields(position, [null, line]);
-    this.#bytes += line.length + LINE_END_BYTES;
-    if (this.#bytes >= LINES_BATCH_BYTES) await this.#sendInOrder();
+    const offset = this.#writer.count;
+    if (offset === 0) {
+      const { clock } = this.#deps;
+      // Lines that arrived in the same read are added before this callback runs.
+      clock.soon(() => this.#send());
+      this.#timestampMs = Math.round(clock.wallMs());
+    }
+    this.#writer.addFields({ offset, timestampMs: this.#timestampMs }, [null, line]);
+    this.#bytes += bodyBytes;
   }
 
   /** Resolves when all lines are stored. */
@@ -421,7 +437,7 @@ class LineAppender {
   }
 
   /** Sends the current batch and waits until another batch may be in flight. */
-  async #sendInOrder(): Promise<void> {
+  async sendInOrder(): Promise<void> {
     this.#send();
     while (this.#inFlight.size >= LINES_BATCHES_MAX) await Promise.race(this.#inFlight);
   }
@@ -431,10 +447,9 @@ class LineAppender {
    * create duplicates.
    */
   #send(): void {
-    if (this.#lines === 0 || this.#failure !== null) return;
-    const [writer, count, bytes] = [this.#writer, this.#lines, this.#bytes];
-    this.#writer = new BatchWriter();
-    this.#lines = 0;
+    const [writer, count, bytes] = [this.#writer, this.#writer.count, this.#bytes];
+    if (count === 0 || this.#failure !== null) return;
+    this.#writer = new BatchWriter(Math.min(writer.lengthBytes, LINES_BATCH_BYTES));
     this.#bytes = 0;
     const batch = { appends: this.#appends, partition: this.#partition, writer };
     const sent = appendBatch(this.#deps, batch);

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { parseIsoTime } from "../../../../world/mod.ts";
 import type { Message as StoredMessage } from "../../../records/mod.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import { z } from "@hono/zod-openapi";
@@ -130,7 +131,7 @@ export function timeText(timeMs: number): string | null {
  */
 export function timeMsOf(text: string): number {
   if (/^\d{1,16}$/.test(text)) return Number(text);
-  return Date.parse(/T[\d:.]+$/.test(text) ? `${text}Z` : text);
+  return parseIsoTime(text, "utc");
 }
 
 /**

@@ -108,7 +108,7 @@ export async function startOf(
   const startOffsetOf = async (name: string) => {
     if (offset === 0) return await broker.logStartOffset(name);
     if (offset !== undefined) return offset;
-    const found = time === undefined ? null : await broker.offsetForTime(name, parseTime(time));
+    const found = time === undefined ? null : await broker.offsetForTime(name, timeMsOf(time));
     return found?.offset ?? (await broker.listOffsets(name, topic.topicId)).lastStableOffset;
   };
   const places = partitionsOf(topic, partition).map(async (index) =>
@@ -132,11 +132,11 @@ export async function boundsOf(
   topic: TopicDescription,
   { places, since, until }: RangeQuery & { places: ReadOffsets },
 ): Promise<Map<number, OffsetBounds>> {
-  if (since !== undefined && until !== undefined && parseTime(since) >= parseTime(until)) {
+  if (since !== undefined && until !== undefined && timeMsOf(since) >= timeMsOf(until)) {
     throw invalidRequest(`the time range from ${since} to ${until} is empty: choose a later end`);
   }
   const offsetAt = async (name: string, time: string) =>
-    (await broker.offsetForTime(name, parseTime(time)))?.offset;
+    (await broker.offsetForTime(name, timeMsOf(time)))?.offset;
   const bounds = [...places.keys()].map(async (index) => {
     const name = partitionName(topic.name, index);
     // Get the last stable offset first. Otherwise a message that arrives between two lookups is on
@@ -154,11 +154,4 @@ export async function boundsOf(
     return [index, { start: start <= logStartOffset ? 0 : Math.min(start, stable), end }] as const;
   });
   return new Map(await Promise.all(bounds));
-}
-
-function parseTime(time: string): number {
-  const timeMs = timeMsOf(time);
-  if (!Number.isNaN(timeMs)) return timeMs;
-  const detail = `invalid time ${time}: expected a time such as 2026-12-20T22:50:23Z`;
-  throw invalidRequest(detail);
 }

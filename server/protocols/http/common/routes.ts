@@ -13,6 +13,7 @@ import type { Broker } from "../../../broker/mod.ts";
 import { BufferedResponse, type RouteRequest } from "./exchange.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
+import type { BatchOrder } from "./batch_order.ts";
 import type { HttpDeps } from "./http_deps.ts";
 import { decodeName, freeNameOf, NameEncoding } from "./path_names.ts";
 import { HttpError, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
@@ -21,7 +22,7 @@ import { UNSTABLE } from "./schemas.ts";
 
 /** The context of a handler. */
 export interface AppEnv {
-  Bindings: { session: HttpSession; largeValues: LargeValueSink };
+  Bindings: { session: HttpSession; largeValues: LargeValueSink; batchOrder: BatchOrder };
   /** The authenticated client. */
   Variables: { access: Access };
 }

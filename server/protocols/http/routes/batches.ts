@@ -19,7 +19,7 @@ import {
 } from "../../../records/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import { PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
-import { longPoll } from "../../../partitions/mod.ts";
+import { longPoll, type OrderedAppends } from "../../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../../features/queues/mod.ts";
 import { checkBatchSize, validateHeaders, writablePartition } from "../common/appends.ts";
 import type { HttpDeps } from "../common/http_deps.ts";
@@ -84,8 +84,8 @@ export const BATCH_ROUTES: readonly Route[] = [
     const { broker, context, params: { topic }, query: { partition } } = call;
     const name = await writablePartition(broker, { topic, index: partition });
     const batch = new Uint8Array(await context.req.arrayBuffer());
-    await validateBatch(batch, call);
-    return { partition, offset: await broker.openAppends().append(name, batch) };
+    const offset = await append(batch, { appends: broker.openAppends(), call, partition: name });
+    return { partition, offset };
   }),
 
   route("POST /v1/topics/{topic}/produce", {
@@ -125,8 +125,8 @@ export const BATCH_ROUTES: readonly Route[] = [
     const appends = broker.openAppends();
     const results = batches.map(async (batch, i) => {
       try {
-        await validateBatch(batch, call);
-        return { offset: await appends.append(partitionName(topic, partitions[i]!), batch) };
+        const partition = partitionName(topic, partitions[i]!);
+        return { offset: await append(batch, { appends, call, partition }) };
       } catch (error) {
         client.guard.reportIfBug(error);
         return { error: problemOf(error) };
@@ -195,15 +195,28 @@ export const BATCH_ROUTES: readonly Route[] = [
 ];
 
 /**
- * Call {@link writablePartition} first, so that an unauthorized client cannot make the node parse
- * megabytes of headers.
+ * Validates and appends a batch, and returns its offset. Call {@link writablePartition} first, so
+ * that an unauthorized client cannot make the node parse megabytes of headers.
  */
-async function validateBatch(batch: Uint8Array, { deps, session }: RouteCall): Promise<void> {
-  const { codec } = checkProducedBatch(checkBatchSize(batch, deps), deps.crc32c);
-  const bytes = Buffer.from(batch.buffer, batch.byteOffset, batch.length);
-  if (codec !== "none" || !bytes.includes(DELIVER_AFTER)) return;
-  await deps.decompression.next();
-  checkHeaders(batch, { ...deps, dateMs: session.client.clock.wallMs() });
+async function append(
+  batch: Uint8Array,
+  { appends, call, partition }: { appends: OrderedAppends; call: RouteCall; partition: string },
+): Promise<number> {
+  const { access, context, deps, session: { client: { clock } } } = call;
+  const header = checkProducedBatch(checkBatchSize(batch, deps), deps.crc32c);
+  if (header.codec === "none" && mayHaveText(batch, DELIVER_AFTER)) {
+    await deps.decompression.next();
+    checkHeaders(batch, { ...deps, dateMs: clock.wallMs() });
+  }
+  const arrival = { appends, clock, header, partition, user: access.keyScope };
+  return await context.env.batchOrder.append(batch, arrival);
+}
+
+/** A string's search is native, and ten times as fast as a buffer's. */
+function mayHaveText(batch: Uint8Array, text: string): boolean {
+  return Buffer.from(batch.buffer, batch.byteOffset, batch.length).toString("latin1").includes(
+    text,
+  );
 }
 
 /** @throws {HttpError} if a queue control header is invalid. */

@@ -12,7 +12,7 @@ import { appendDepsOf, appendLines, appendMessages } from "../common/appends.ts"
 import { liveEvents } from "../common/live.ts";
 import { MergedReader } from "../common/merged_reader.ts";
 import { CONDITION, filterOf, type FilterQuery } from "../common/message_filter.ts";
-import { bytesOf, Message, messageOf } from "../common/message_json.ts";
+import { bytesOf, Message, messageOf, timeMsOf } from "../common/message_json.ts";
 import {
   boundsOf,
   formatPageCursor,
@@ -85,11 +85,10 @@ export type MessagePage = z.infer<typeof MessagePage>;
 /** A page cursor from an earlier response (page_cursor.ts). */
 const pageCursor = z.string().max(4000);
 /** ISO 8601 or Unix milliseconds. */
-const TIME =
-  /^(\d{1,15}|\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])(T([01]\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d{1,9})?)?(Z|[+-][01]\d:[0-5]\d)?)?)$/;
-
-const optionalTime = z.string().max(40)
-  .regex(TIME, "expected 2026-12-20T22:50:00Z or Unix milliseconds").optional();
+const optionalTime = z.string().max(40).refine(
+  (text) => !Number.isNaN(timeMsOf(text)),
+  "expected 2026-12-20T22:50:00Z or Unix milliseconds, on a date that exists",
+).optional();
 
 /** A query parameter that may be repeated. */
 function conditions(pattern: RegExp, expected: string): z.ZodPreprocess<z.ZodArray<z.ZodString>> {

@@ -12,7 +12,7 @@ import {
   POLL_PARTITIONS_MAX,
   type PolledBatches,
   type PollResponse,
-} from "../../../../client/wire/mod.ts";
+} from "../../../../wire/mod.ts";
 import { type Clock, sleep, untilAborted } from "../../../../world/mod.ts";
 import { errorCodeOf, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";

@@ -15,9 +15,13 @@ if ("Deno" in globalThis) {
   const client = await WalrusClient.connect(bootstrap);
   process.on("SIGTERM", () => client.close());
   if (behavior === "batching") {
-    for await (const _ of client.batches(name, { group: name })) await sleep(60_000);
+    for await (const _ of client.batches(name, { group: name, from: "latest", autoCommit: true })) {
+      await sleep(60_000);
+    }
   } else {
-    for await (const message of client.tail(name, { group: name })) await handle(message.text());
+    for await (
+      const message of client.tail(name, { group: name, from: "latest", autoCommit: true })
+    ) await handle(message.text());
   }
 } else {
   const { Kafka } = createRequire(`${process.cwd()}/`)("kafkajs");

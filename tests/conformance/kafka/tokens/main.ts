@@ -147,7 +147,7 @@ async function readTopic(admin: WalrusClient, topic: string): Promise<Set<string
 
 /** Creates a client's topic. Its principal may write, and the group in its token may read. */
 async function prepareTopic(admin: WalrusClient, name: string): Promise<void> {
-  await admin.register(name, { partitions: PARTITIONS.length });
+  await admin.createTopic(name, { partitions: PARTITIONS.length });
   await usersBy(admin).grant(`oidc:${name}`, [{ operation: "write", resource: "topic", name }]);
   await usersBy(admin).grant("group:oidc:readers", [
     { operation: "read", resource: "topic", name },

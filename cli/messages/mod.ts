@@ -1,0 +1,16 @@
+/**
+ * Moves messages in and out for `put`, `tail`, `get`, `lookup` and `dump`, a batch at a time.
+ * `cli/shell/message_commands.ts` defines the commands, and loads these files on demand.
+ *
+ * - In: `put.ts` reads the input, `line_records.ts` converts its lines, and `load.ts` sends them.
+ *   `resume_point.ts` describes where an interrupted load continues.
+ * - Out: `tail.ts` reads batches, `search.ts` filtered pages, and `get.ts` the shared cursor.
+ *   `printer.ts` formats the messages into an `output_buffer.ts`.
+ * - Both: `json_lines.ts` is the format of `--json`, and `schemas.ts` uses the schema registry.
+ *
+ * @module
+ */
+
+export { get, lookup } from "./get.ts";
+export { put } from "./put.ts";
+export { tail } from "./tail.ts";

@@ -1,0 +1,193 @@
+import assert from "node:assert/strict";
+import { gzipSync } from "node:zlib";
+import fc from "fast-check";
+import type { WalrusClient } from "../../client/mod.ts";
+import { withCli } from "../../tests/helpers/cli_run.ts";
+import { decodeResumePoint, encodeResumePoint } from "./resume_point.ts";
+
+const all = (client: WalrusClient, topic: string) =>
+  Array.fromAsync(client.tail(topic, { follow: false }));
+const pairs = async (client: WalrusClient, topic: string) =>
+  (await all(client, topic)).map((each) => [each.keyText(), each.text()]);
+const jsonLines = (rows: unknown[]) => rows.map((row) => `${JSON.stringify(row)}\n`).join("");
+const adviceOf = (error: string) => /--resume \S+/.exec(error)![0];
+
+Deno.test("Any messages are equal after tail --json and put --json", () =>
+  withCli(async ({ cli, client }) => {
+    const bytes = fc.option(fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" })));
+    const message = fc.record({
+      key: bytes,
+      value: bytes,
+      headers: fc.array(fc.record({ name: fc.string({ unit: "binary" }), value: bytes }), {
+        maxLength: 3,
+      }),
+      timestampMs: fc.integer({ min: 0, max: 1.7e12 }),
+    });
+    const placed = fc.array(fc.tuple(fc.nat(2), message), {
+      minLength: 1,
+      maxLength: 60,
+      size: "max",
+    });
+    let run = 0;
+    await fc.assert(
+      fc.asyncProperty(
+        placed,
+        fc.constantFrom("", " -z gzip", " -z zstd"),
+        async (messages, codec) => {
+          const [source, copy] = [`source${run}`, `copy${run++}`];
+          for (const topic of [source, copy]) await client.createTopic(topic, { partitions: 3 });
+          await Promise.all(
+            messages.map(([partition, each]) => client.produce(`${source}/${partition}`, each)),
+          );
+          const { code, out } = await cli(`tail ${source} --no-follow --json`);
+          assert.deepEqual([code, (await cli(`put ${copy} --json${codec}`, out)).code], [0, 0]);
+          for (const partition of [0, 1, 2]) {
+            assert.deepEqual(
+              await all(client, `${copy}/${partition}`),
+              await all(client, `${source}/${partition}`),
+            );
+          }
+        },
+      ),
+      { numRuns: 12 },
+    );
+  }));
+
+Deno.test("put --json stops at what it doesn't understand, and names the line, field and value", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t");
+    const cases: [string, RegExp][] = [
+      ['{"key":1003,"text":"x"}', /"key" has the value 1003/],
+      ['{"text":"x","stars":5}', /unknown field "stars", with the value 5/],
+      ['{"text":"x","timestamp_ms":"now"}', /"timestamp_ms" has the value "now"/],
+      ['{"text":"x","headers":[{"name":"a","value":"b"}]}', /unknown field "value"/],
+      ['{"text":"x","headers":[{"name":"a"}]}', /"headers" has the value/],
+      ['{"text":"x","base64":"eA=="}', /only one of/],
+      ['{"base64":"%"}', /"base64" has the value "%"/],
+      ['{"text":"\\ud83d"}', /lone surrogate/],
+      ['{"text":"M\xfcller"}', /not valid UTF-8/],
+      ['{"text":"x","partition":1}', /"partition" has the value 1, .* --repartition/],
+      ["{}", /"text" or "base64" is missing/],
+      ["[]", /expected an object/],
+      ["plain", /is not JSON/],
+    ];
+    for (const [line, expected] of cases) {
+      const input = Buffer.from(`{"text":"ok"}\n\n${line}\n{"text":"late"}\n`, "latin1");
+      const { code, error, out } = await cli("put t --json", input);
+      assert.deepEqual([code, out, adviceOf(error)], [1, "", "--resume 2"], line);
+      assert.match(error, /Stopped at line 3: /);
+      assert.match(error, expected);
+    }
+    assert.deepEqual(await pairs(client, "t"), cases.map(() => [null, "ok"]));
+  }));
+
+Deno.test("put takes keys, headers, tombstones and delimiters as its flags say", () =>
+  withCli(async ({ cli, client }) => {
+    const cases: [string, string, unknown[]][] = [
+      ["", "\ufeffa\r\n\r\nb\rc", [[null, "a"], [null, ""], [null, "b\rc"]]],
+      [" --delimiter \\n", "\ufeffa\r\n\0", [[null, "\ufeffa\r"], [null, "\0"]]],
+      [" --null", "a\n\0b", [[null, "a\n"], [null, "b"]]],
+      [" --whole -k k", "a\r\n\0", [["k", "a\r\n\0"]]],
+      [" -K :: -k none -Z", "a::1::2\nb::\n::3\n4", [["a", "1::2"], ["b", null], ["", "3"], [
+        "none",
+        "4",
+      ]]],
+      [" --key-field .a.id", '{"a":{"id":9007199254740993}}', [[
+        "9007199254740993",
+        '{"a":{"id":9007199254740993}}',
+      ]]],
+      [" --json -k k --repartition", '{"key":"own","text":"a","partition":9}\n{"text":null}', [[
+        "own",
+        "a",
+      ], ["k", null]]],
+    ];
+    for (const [index, [flags, input, expected]] of cases.entries()) {
+      await client.createTopic(`t${index}`);
+      const { code, error } = await cli(`put t${index}${flags}`, input);
+      assert.equal(code, 0, error);
+      assert.deepEqual(await pairs(client, `t${index}`), expected, flags);
+    }
+    await cli(
+      "put t0 --json -H b=2",
+      '{"text":"","timestamp_ms":-1,"headers":[{"name":"a","text":"1"}]}',
+    );
+    const last = (await all(client, "t0")).at(-1)!;
+    assert.deepEqual([last.header("a"), last.header("b"), last.timestampMs], ["1", "2", null]);
+    assert.equal((await cli("put t0 -k gone -Z")).code, 0);
+    assert.deepEqual((await pairs(client, "t0")).at(-1), ["gone", null]);
+  }));
+
+Deno.test("put refuses input that it can't store exactly, and stores nothing", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t");
+    const cases: [string, string | Uint8Array | undefined, RegExp][] = [
+      ["put t", gzipSync("a\nb\n"), /Nothing was stored: byte \d+ of the input is zero/],
+      ["put t", Buffer.from("\ufeffa\nb\n", "utf16le"), /UTF-16/],
+      ["put t", new Uint8Array(17 << 20).fill(97), /line 1: The line exceeds the limit/],
+      ["put t -f other", "a", /Expected one file/],
+      ["put t -K :", "a", /key separator ":" is missing/],
+      ["put t --key-field id", '{"id":{}}', /"id" has the value \{\}/],
+      ["put t --resume 3", "a\n", /the input ends after 1 line/],
+      ["put t --resume 3.abc", "a\n", /Invalid --resume/],
+      ["put t x -k M\ufffdller", undefined, /not valid UTF-8/],
+      ["put t M\ufffdller", undefined, /not valid UTF-8/],
+    ];
+    for (const [words, input, expected] of cases) {
+      const { code, error } = await cli(words, input);
+      assert.notEqual(code, 0, words);
+      assert.match(error, expected);
+    }
+    assert.deepEqual(await all(client, "t"), []);
+  }));
+
+for (const partitions of [1, 4]) {
+  Deno.test(`After a rejected line, --resume stores each line once, in order (${partitions} partitions)`, () =>
+    withCli(async ({ cli, client }) => {
+      await client.createTopic("t", { partitions });
+      const rows = Array.from({ length: 30_000 }, (_, i) => ({ key: `k${i % 7}`, text: `${i}` }));
+      const broken = rows.with(
+        9999,
+        Object.assign({ timestamp_ms: 99_999_999_999_999 }, rows[9999]),
+      );
+      const failed = await cli("put t --json", jsonLines(broken));
+      assert.equal(failed.code, 1);
+      assert.match(failed.error, /Stopped at line 10000: timestamp/);
+      const later = (await pairs(client, "t")).filter(([, text]) => Number(text) >= 9999);
+      assert.deepEqual(later.filter(([key]) => key === rows[9999]!.key), []);
+      assert.equal(later.length > 0, partitions > 1);
+      const resume = `put t --json ${adviceOf(failed.error)}`;
+      if (partitions > 1) {
+        const shifted = await cli(resume, jsonLines(rows.toSpliced(9999, 1)));
+        assert.match(shifted.error, /the input or the flags differ/);
+        assert.equal(adviceOf(shifted.error), adviceOf(failed.error));
+      }
+      assert.equal((await cli(resume, jsonLines(rows))).code, 0);
+      const stored = Object.groupBy(await pairs(client, "t"), ([key]) => key!);
+      assert.deepEqual(
+        stored,
+        Object.groupBy(rows.map(({ key, text }) => [key, text]), ([key]) => key!),
+      );
+    }));
+}
+
+Deno.test("put refuses to repeat unconfirmed batches that the nodes may have forgotten", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t");
+    const partitions = [[0, 0, ["7", 0, 0, [1]]]] as const;
+    const overhang = {
+      topic: "t",
+      seed: 0,
+      partitionCount: 1,
+      lastLine: 1,
+      checksum: 0,
+      storedCount: 0,
+    };
+    const old = encodeResumePoint({ line: 0, overhang: { ...overhang, partitions, timeMs: 0 } });
+    const { error } = await cli(`put t --resume ${old}`, "\n");
+    assert.match(error, /may store them twice/);
+    assert.deepEqual(decodeResumePoint(adviceOf(error).split(" ")[1]!).overhang?.partitions, [[
+      0,
+      0,
+    ]]);
+    assert.equal((await cli(`put t ${adviceOf(error)}`, "\n")).out, "OK 1\n");
+  }));

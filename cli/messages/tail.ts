@@ -1,0 +1,186 @@
+/**
+ * `tail`: prints a topic's messages from a start offset, and then follows new messages.
+ *
+ * @module
+ */
+
+import { INTERNALS } from "../../client/internals.ts";
+import type { OffsetRange, TailOptions, WalrusClient } from "../../client/mod.ts";
+import { MessageCursor } from "../../client/record_batch.ts";
+import { ranges } from "../../client/tail.ts";
+import { splitPartition } from "../../wire/mod.ts";
+import type { MessagePage } from "../../server/protocols/http/api.ts";
+import { printableText } from "../../world/mod.ts";
+import { EXIT, FailureError, type Output } from "../common/mod.ts";
+import type { ShellDeps } from "../shell/parts.ts";
+import type { TailFlags } from "../shell/tail.ts";
+import type { PrintedMessage } from "./json_lines.ts";
+import { MessagePrinter } from "./printer.ts";
+import { decodeAll, isDecoding } from "./schemas.ts";
+import { filterQueryOf, search } from "./search.ts";
+
+/** Maximum number of concurrent timestamp lookups. */
+const LOOKUPS_IN_FLIGHT = 8;
+
+/** The arguments of a command that prints messages. */
+export interface ReadOptions<Flags> {
+  topic: string;
+  flags: Flags;
+  signal: AbortSignal;
+  deps: ShellDeps;
+}
+
+/** Prints the messages that the flags select. Returns the exit code. */
+export async function tail(client: WalrusClient, options: ReadOptions<TailFlags>): Promise<number> {
+  const { deps: { output }, flags, signal, topic: name } = options;
+  const { countOnly, group, until } = flags;
+  const follow = flags.follow && until === undefined && !countOnly;
+  const from = flags.from ?? flags.since ?? (follow && group === undefined ? "latest" : "earliest");
+  const sink = new Sink(output, flags);
+  if (output.isTerminal && from === "latest" && follow && group === undefined) {
+    const start = flags.count ? `-${flags.count}` : "earliest";
+    sink.report(`Waiting for new messages. For older ones, add --from ${start}`);
+  }
+  const range = {
+    from: from instanceof Date ? await offsetsAt(client, { name, time: from }) : from,
+    until: until instanceof Date ? await offsetsAt(client, { name, time: until }) : until,
+    follow,
+    signal,
+    onError: ({ message }: Error) => sink.report(message),
+    onTrimmed: (range: OffsetRange) => sink.skip(range, "deleted before they were read"),
+    onUnreadable: (range: OffsetRange) => sink.skip(range, "corrupt record batch"),
+  };
+  const filter = filterQueryOf(flags);
+  const hasDecoding = await isDecoding(client, flags);
+  if (filter === null) {
+    await printRanges(client, {
+      ...range,
+      group,
+      name,
+      sink,
+      hasDecoding: hasDecoding && !countOnly,
+    });
+  } else {
+    for await (const messages of search(client, { ...range, filter, name })) {
+      for (const each of messages) sink.print(hasDecoding ? each : { ...each, decoded: undefined });
+      sink.printer.flush();
+      if (sink.left === 0) break;
+    }
+  }
+  if (!follow && signal.aborted && sink.left > 0) {
+    throw new FailureError("Interrupted before the end of the topic.");
+  }
+  if (countOnly) output.out(flags.json ? `{"count":${sink.count}}\n` : `${sink.count}\n`);
+  if (!follow && sink.hasSkipped && !flags.peek) return EXIT.failure;
+  if (sink.count > 0 || countOnly || signal.aborted) return EXIT.ok;
+  sink.report("EMPTY");
+  return EXIT.empty;
+}
+
+/** Prints the record batches of the topic. A group commits a range when it has been written. */
+async function printRanges(
+  client: WalrusClient,
+  { hasDecoding, name, sink, ...options }: TailOptions & {
+    hasDecoding: boolean;
+    name: string;
+    sink: Sink;
+  },
+): Promise<void> {
+  const { topic } = splitPartition(name)!;
+  const loop = ranges(client[INTERNALS].tailDeps, name, { ...options, autoCommit: true });
+  for await (const range of loop) {
+    const cursor = new MessageCursor(range.bytes, range);
+    if (hasDecoding) {
+      const messages = function* () {
+        for (let left = sink.left; left > 0 && cursor.next(); left--) yield cursor.message();
+      };
+      for await (const batch of decodeAll(messages(), { client, topic })) {
+        for (const message of batch) sink.print(message);
+      }
+    } else sink.printAll(cursor);
+    sink.printer.flush();
+    for (const skipped of cursor.unreadable) options.onUnreadable!(skipped);
+    if (sink.left > 0) continue;
+    // Leaving the loop commits nothing of the current range.
+    if (options.group !== undefined) await loop.commit(cursor);
+    break;
+  }
+}
+
+/** Counts and prints the messages, up to the limit of `--count`. */
+class Sink {
+  readonly printer: MessagePrinter;
+  count = 0;
+  hasSkipped = false;
+  readonly #output: Output;
+  readonly #countMax: number;
+  readonly #isCounting: boolean;
+  #lastError: string | undefined;
+
+  constructor(output: Output, flags: TailFlags) {
+    this.printer = new MessagePrinter(output, flags);
+    this.#output = output;
+    this.#countMax = flags.count ?? Infinity;
+    this.#isCounting = flags.countOnly ?? false;
+  }
+
+  /** The number of messages that may still be printed. */
+  get left(): number {
+    return this.#countMax - this.count;
+  }
+
+  print(message: PrintedMessage): void {
+    if (this.left === 0) return;
+    const error = message.decoded?.value?.error;
+    if (error !== undefined && error !== this.#lastError) {
+      this.#lastError = error;
+      this.report(`Offset ${message.offset} was not decoded: ${error}`);
+    }
+    if (!this.#isCounting) this.printer.print(message);
+    this.count++;
+  }
+
+  printAll(cursor: MessageCursor): void {
+    const message = () => cursor.message();
+    for (; this.count < this.#countMax && cursor.next(); this.count++) {
+      if (!this.#isCounting) this.printer.printView(cursor, message);
+    }
+  }
+
+  skip({ count, offset, partition }: OffsetRange, reason: string): void {
+    this.hasSkipped = true;
+    const where = partition === 0 ? "" : `partition ${partition}, `;
+    const range = count === 1 ? `offset ${offset}` : `offsets ${offset} to ${offset + count - 1}`;
+    this.report(`Skipped ${count} message${count === 1 ? "" : "s"} (${where}${range}): ${reason}.`);
+  }
+
+  report(line: string): void {
+    this.printer.flush();
+    this.#output.error(`${this.#output.paintError("dim", printableText(line))}\n`);
+  }
+}
+
+/**
+ * Returns the offset of each partition's first message at or after `time`, or its end offset if
+ * there is none.
+ */
+async function offsetsAt(
+  client: WalrusClient,
+  { name, time }: { name: string; time: Date },
+): Promise<number[]> {
+  const { topic } = splitPartition(name)!;
+  const timeMs = Math.max(0, time.getTime());
+  // ⛔ List the end offsets first. Otherwise the tail would skip a message that arrives after a
+  // lookup.
+  const remaining = (await client.offsets(name)).values();
+  const offsets: number[] = [];
+  await Promise.all(Array.from({ length: LOOKUPS_IN_FLIGHT }, async () => {
+    for (const { lastStableOffset, partition } of remaining) {
+      const { messages, unreadable } = await client.http<MessagePage>(
+        `GET /v1/topics/${topic}/messages?partition=${partition}&time=${timeMs}&limit=1`,
+      );
+      offsets[partition] = messages[0]?.offset ?? unreadable[0]?.firstOffset ?? lastStableOffset;
+    }
+  }));
+  return offsets;
+}

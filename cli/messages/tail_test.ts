@@ -1,0 +1,87 @@
+import assert from "node:assert/strict";
+import { withCli } from "../../tests/helpers/cli_run.ts";
+
+Deno.test("tail filters and counts on the node, in all partitions", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t", { partitions: 3 });
+    await client.produceMany(
+      "t",
+      Array.from({ length: 5000 }, (_, id) => (
+        {
+          key: `k${id % 10}`,
+          value: { id, note: id === 7 ? "Needle" : "" },
+          headers: { even: `${id % 2 === 0}` },
+        }
+      )),
+    );
+    const count = async (flags: string) => (await cli(`tail t --count-only${flags}`)).out;
+    assert.equal(await count(""), "5000\n");
+    assert.equal(await count(" --header even=true"), "2500\n");
+    assert.equal(await count(" --field id>=10 --field id<4010 --key k3"), "400\n");
+    assert.equal(await count(" --key none --json"), '{"count":0}\n');
+    assert.equal(await count(" --search id --until 10"), "30\n");
+    assert.equal(await count(" --search id --from -2"), "6\n");
+    assert.equal((await cli("tail t --no-follow --search needle --format %k")).out, "k7");
+    const following = cli("tail t --from earliest --search late -n 1");
+    await client.produce("t", "late");
+    assert.equal((await following).out, "late\n");
+    assert.equal((await cli("tail t --search a --group g")).code, 2);
+  }));
+
+Deno.test("tail --group starts at the earliest message, and commits exactly what it has written", () =>
+  withCli(async ({ cli, client, hooks }) => {
+    await client.createTopic("t");
+    await client.produce("t", ["a", "b", "c", "d"]);
+    assert.deepEqual(await cli("tail t --group g -n 1"), { code: 0, out: "a\n", error: "" });
+    hooks.onWrite = () => {
+      throw new Deno.errors.BrokenPipe();
+    };
+    assert.equal((await cli("tail t --group g --no-follow")).code, 141);
+    assert.equal((await cli("get t --all")).code, 141);
+    hooks.onWrite = () => {};
+    assert.equal((await cli("tail t --group g --no-follow")).out, "b\nc\nd\n");
+    assert.equal((await cli("tail t --group g --no-follow")).code, 3);
+    assert.equal((await cli("get t --all")).out, "b\nc\nd\n");
+  }));
+
+Deno.test("An export with a gap exits with 1", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t");
+    await client.produce("t", ["a", "b", "c"]);
+    await client.http("POST /v1/topics/t/trim", { offset: 2 });
+    for (const filter of ["", " --search c"]) {
+      const { code, error, out } = await cli(`tail t --from 1 --no-follow${filter}`);
+      assert.deepEqual([code, out], [1, "c\n"]);
+      assert.match(error, /Skipped 1 message \(offset 1\)/);
+      assert.equal((await cli(`tail t --no-follow${filter}`)).code, 0);
+    }
+  }));
+
+Deno.test("Each command that accepts --json prints JSON", () =>
+  withCli(async ({ cli }) => {
+    const commands = [
+      "topics create t",
+      "topics alter t --config retention.ms=1d",
+      "topics trim t latest --dry-run",
+      "topics trim t latest",
+      "topics trim t 0",
+      "queues set t q",
+      "queues purge t q",
+      "queues delete t q",
+      "groups reset g t --to earliest",
+      "groups delete --pattern g --dry-run",
+      "groups delete --pattern none",
+      "groups delete g",
+      "nodes expect 1",
+      "damage accept",
+      "topics delete t",
+    ];
+    for (const command of commands) {
+      const { code, error, out } = await cli(`${command} --json`);
+      assert.equal(code, 0, `${command}: ${error}`);
+      assert.equal(typeof JSON.parse(out), "object", command);
+    }
+    assert.match((await cli("topics delete t")).error, /unknown topic t: nothing was deleted/);
+    assert.equal((await cli("topics trim t 2026-02-31")).code, 2);
+    assert.match((await cli("register t --config a=1\tb=2")).error, /each setting separately/);
+  }));

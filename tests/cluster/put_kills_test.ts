@@ -1,0 +1,86 @@
+/** Interrupts `walrus cli put` with signals and by killing its node, and resumes it as advised. */
+
+import assert from "node:assert/strict";
+import { WalrusClient } from "../../client/mod.ts";
+import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
+import { inFolder, testSeeds } from "../helpers/world/mod.ts";
+import { SeededRandom } from "../sim/world/mod.ts";
+import { startCommand } from "./command.ts";
+import { until, withCluster } from "./mod.ts";
+
+const LINES = 1_500_000;
+const KEYS = 101;
+const INTERRUPTIONS = 10;
+
+for (const [index, seed] of testSeeds(2).entries()) {
+  const [partitions, flags] = index % 2 === 0 ? [5, " -K :"] : [1, ""];
+  Deno.test(`A load into ${partitions} partitions has each line once after ten interruptions (seed ${seed})`, () =>
+    inFolder((folder) =>
+      withCluster({}, async ({ cluster: { addresses }, nodes: [node], restart }) => {
+        const random = new SeededRandom(seed);
+        const lines = Array.from(
+          { length: LINES },
+          (_, i) => `${i % KEYS}:${i} ${"x".repeat(150)}\n`,
+        );
+        await Deno.writeTextFile(`${folder}/input`, lines.join(""));
+        await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
+        await client.createTopic("t", { partitions });
+        const stored = async () =>
+          (await client.offsets("t")).reduce((sum, each) => sum + each.lastStableOffset, 0);
+        const put = (timeout: string, resume: string) =>
+          startCommand(
+            `cli --addr ${addresses} --timeout ${timeout} put t -f ${folder}/input${flags}${resume}`,
+            {},
+          );
+        let resume = "";
+        const codes: number[] = [];
+        while (codes.length < INTERRUPTIONS) {
+          const before = await stored();
+          const isKill = codes.length % 2 === 0;
+          const run = put(isKill ? "2s" : "60s", resume);
+          const goal = before + random.below(10_000);
+          while (run.child.exitCode === null && await stored() <= goal);
+          if (isKill) await node!.kill();
+          else run.child.kill(random.chance(0.5) ? "SIGINT" : "SIGTERM");
+          codes.push(await run.code);
+          assert.notEqual(codes.at(-1), 0, `the load ended after ${codes.length} runs`);
+          resume = / --resume \S+/.exec(run.text)?.[0] ?? assert.fail(run.text);
+          if (isKill) await restart();
+        }
+        assert.ok(codes.includes(4), `no outcome was unknown: ${codes}`);
+        const last = put("60s", resume);
+        assert.equal(await last.code, 0, last.text);
+        const next = Array.from({ length: KEYS }, (_, key) => key);
+        let count = 0;
+        for await (const messages of client.batches("t", { follow: false })) {
+          for (const message of messages) {
+            const number = parseInt(message.text()!.replace(/^\d+:/, ""));
+            if (number !== next[number % KEYS]) assert.fail(`line ${number} is out of place`);
+            next[number % KEYS]! += KEYS;
+            count++;
+          }
+        }
+        assert.equal(count, LINES);
+      }, { nodes: 1 })
+    ));
+}
+
+Deno.test("A stream sends each line at once, and waits through an outage", () =>
+  withCluster({}, async ({ cluster: { addresses }, nodes: [node], restart }) => {
+    await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
+    await client.createTopic("t");
+    const run = startCommand(`cli --addr ${addresses} put t -`, {});
+    run.child.stdin.write("before\n");
+    await client.tail("t", { from: "earliest" }).next();
+    await node!.kill();
+    run.child.stdin.write("during\n");
+    await until("put reports the outage", () => run.text.includes("Waiting for the cluster"));
+    await restart();
+    run.child.stdin.end("after");
+    assert.equal(await run.code, 0, run.text);
+    const values = await Array.fromAsync(
+      client.tail("t", { follow: false }),
+      (each) => each.text(),
+    );
+    assert.deepEqual(values, ["before", "during", "after"]);
+  }, { nodes: 1 }));
