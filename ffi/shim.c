@@ -129,6 +129,11 @@ EXPORT void *walrus_ring_open(uint32_t entries, uint32_t is_plain, int32_t *erro
   struct ring *ring = calloc(1, sizeof *ring);
   unsigned *resume = calloc(entries, sizeof *resume);
   int result = !ring || !resume ? -ENOMEM : is_plain ? 0 : io_uring_queue_init(entries, &ring->uring, 0);
+  /* Linux 5.1 to 5.5 has rings, but rejects IORING_OP_READ and IORING_OP_WRITE. This feature came with them. */
+  if (result == 0 && !is_plain && !(ring->uring.features & IORING_FEAT_RW_CUR_POS)) {
+    io_uring_queue_exit(&ring->uring);
+    result = -ENOSYS;
+  }
   *error = result < 0 ? -result : 0;
   if (result < 0) {
     free(resume);
