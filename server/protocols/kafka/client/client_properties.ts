@@ -34,7 +34,9 @@ const MECHANISMS = ["PLAIN", ...SCRAM_MECHANISMS] as const;
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", f: "\f" };
 /** Only librdkafka has these properties, and its files have no escapes. */
 const VERBATIM = /^sasl\.(username|password)\b/;
-const JAAS_OPTION = /\s([\w.]+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;"']+))/g;
+/** A comment, a word, or an option with its value. Kafka reads them with `StreamTokenizer`. */
+const JAAS_TOKEN =
+  /\/\*.*?(?:\*\/|$)|\/[^\n\r]*|([\w.]+)(?:\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;"']+)))?/gs;
 const PEM_BLOCK = /-----BEGIN ([A-Z ]{1,40})-----((?:[^-]|-(?!-))*)-----END \1-----/g;
 const CONVERT_KEYSTORE = "openssl pkcs12 -in keystore.p12 -nodes -out keystore.pem (for JKS, " +
   "first: keytool -importkeystore -srckeystore keystore.jks -destkeystore keystore.p12 -deststoretype PKCS12)";
@@ -140,8 +142,9 @@ function saslOf(properties: Properties): Sasl {
     throw new RejectedError(`sasl.mechanism must be one of: ${MECHANISMS.join(", ")}`);
   }
   const jaas = new Map(
-    (properties.get("sasl.jaas.config") ?? "").matchAll(JAAS_OPTION)
-      .map(([, name, double, single, bare]) => [name, unescaped(double ?? single ?? bare!)]),
+    (properties.get("sasl.jaas.config") ?? "").matchAll(JAAS_TOKEN)
+      .map(([, name, double, single, bare]) => [name, double ?? single ?? bare] as const)
+      .flatMap(([name, value]) => value === undefined ? [] : [[name, unescaped(value)] as const]),
   );
   const user = jaas.get("username") ?? properties.get("sasl.username");
   const password = jaas.get("password") ?? properties.get("sasl.password");

@@ -70,3 +70,16 @@ Deno.test("readSecurity() explains mistakes without quoting a file", async () =>
     assert.doesNotMatch(error.message, /sesame/i);
   }
 });
+
+Deno.test("readSecurity() skips the comments of a JAAS line, as Kafka does", async () => {
+  const lines = [
+    `username="u" password="n//ew"; // password="old"`,
+    `username="u" password="n//ew" /* password="old" */;`,
+    `/* username="old" */ username="u"\\\npassword="n//ew";`,
+  ];
+  for (const line of lines) {
+    const head = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n";
+    const { sasl } = await read(`${head}sasl.jaas.config=a.PlainLoginModule required ${line}`);
+    assert.deepEqual(sasl, { mechanism: "PLAIN", user: "u", password: "n//ew" }, line);
+  }
+});
