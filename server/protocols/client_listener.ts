@@ -75,8 +75,8 @@ const DISCONNECT_GRACE_MS = 150;
 /** Time that a client has to authenticate, if authentication is required, in milliseconds. */
 export const LOGIN_TIMEOUT_MS = 10_000;
 /**
- * Maximum number of connections that are waiting to authenticate. They also get at most half of the
- * limit on connections. Otherwise they could fill the node before one of them is evicted.
+ * Maximum number of connections that are waiting to authenticate. On a full node, they keep only
+ * half of the limit on connections. Otherwise they could lock all others out.
  */
 const UNAUTHENTICATED_MAX = 1024;
 /** Interval of the check for revoked logins and excess buffer memory, in milliseconds. */
@@ -165,7 +165,7 @@ export class ClientListener {
   readonly #budgets: SessionBudgets;
   readonly #connectionsMax: number;
   readonly #sessions: Map<DetectedSession, ServedSession> = new Map();
-  readonly #unauthenticated: PendingConnections;
+  readonly #unauthenticated = new PendingConnections(UNAUTHENTICATED_MAX);
   readonly #rejected = new PendingConnections(REJECTED_MAX);
   /** The session buffers that no other pool covers, as of the last check. */
   readonly #buffers: Reservation;
@@ -189,9 +189,6 @@ export class ClientListener {
     const wantedMax = Math.min(CLIENT_CONNECTIONS_MAX, budgetedMax);
     const descriptors = Math.max(openFilesMax - RESERVED_DESCRIPTORS, Math.floor(openFilesMax / 2));
     this.#connectionsMax = Math.min(wantedMax, descriptors);
-    this.#unauthenticated = new PendingConnections(
-      Math.min(UNAUTHENTICATED_MAX, Math.ceil(this.#connectionsMax / 2)),
-    );
     if (descriptors < wantedMax) {
       logger.log("info", "the limit on open files lowers the limit on client connections", {
         connections: descriptors,
@@ -343,7 +340,9 @@ export class ClientListener {
       work: this.#deps.work,
       clients: this.#deps.clients,
     });
-    if (access.mustLogIn) stopTimer = this.#awaitLogin(connection);
+    const isFull = this.#sessions.size >= this.#connectionsMax + extraConnections &&
+      !this.#evictUnauthenticated();
+    if (access.mustLogIn && !isFull) stopTimer = this.#awaitLogin(connection);
     const onBroken = (error: unknown) => this.#onBroken(connection, error);
     const guard = new ConnectionGuard({ clock, report: onBroken, close: () => connection.close() });
     const client = {
@@ -365,10 +364,9 @@ export class ClientListener {
       },
     };
     const session = new DetectedSession(client, { ...this.#deps, onBroken });
-    if (this.#sessions.size >= this.#connectionsMax + extraConnections) {
+    if (isFull) {
       // Clients recognize `unavailable` and fail over to another node (client/errors.ts).
       const reason = `this node has reached its limit of ${this.#connectionsMax} connections`;
-      keepOpen();
       this.#log("warn", "connection limit reached; rejecting new clients", {
         connections: this.#connectionsMax,
       });
@@ -414,7 +412,7 @@ export class ClientListener {
   #requireCapacityFor(user: string | null): void {
     if (user === null) return;
     const quota = this.#deps.quotas.connectionsMax(user);
-    const all = { max: this.#connectionsMax, total: this.#sessions.size };
+    const all = { max: this.#connectionsMax, total: this.#sessions.size - this.#evictableCount };
     // The fair share doesn't apply to the cluster password and the owner token, whose principals
     // start with `@`.
     const hasSpareCapacity = user.startsWith("@") || capacityIn({ ...all, used: all.total }) >= 0;
@@ -433,6 +431,7 @@ export class ClientListener {
   #connectionsByUser(): Shares {
     const shares = new Shares(this.#connectionsMax);
     for (const { owner } of this.#sessions.values()) shares.add(owner(), 1);
+    shares.add("", -Math.min(this.#evictableCount, shares.usedBy("")));
     return shares;
   }
 
@@ -492,6 +491,19 @@ export class ClientListener {
         served.connection.close();
       }
     }
+  }
+
+  /** The number of unauthenticated connections that must give way on a full node. */
+  get #evictableCount(): number {
+    return Math.max(0, this.#unauthenticated.count - Math.floor(this.#connectionsMax / 2));
+  }
+
+  #evictUnauthenticated(): boolean {
+    if (this.#evictableCount === 0) return false;
+    this.#log("warn", "connection limit reached; closing connections that have not logged in", {
+      connections: this.#connectionsMax,
+    });
+    return this.#unauthenticated.closeOne();
   }
 
   /**

@@ -160,14 +160,14 @@ Deno.test("ClientListener keeps file descriptors back from clients", async () =>
   }
 });
 
-Deno.test("ClientListener gives unauthenticated connections at most half of a low limit", async () => {
+Deno.test("ClientListener evicts unauthenticated connections only when the node is full", async () => {
   const clock = new SimClock();
   const clients = Array.from({ length: 200 }, () => new FakeConnection());
   const deps = partsWith(clock, unavailableBroker("not needed"), { mustLogIn: true });
   const listening = new ClientListener([listenerOf(clients)], { ...deps, openFilesMax: 256 });
   listening.start();
   await clock.runFor(1000);
-  assert.deepEqual(clients.filter(({ isClosed }) => !isClosed), clients.slice(-64));
+  assert.deepEqual(clients.filter(({ isClosed }) => !isClosed), clients.slice(-128));
   listening.close();
 });
 
