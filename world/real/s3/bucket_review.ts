@@ -60,6 +60,13 @@ export async function reviewBucket(client: S3Client, prefix: string): Promise<St
     );
   }
   findings.push(versioningFinding(versioning, coveringRules));
+  if (/\bgoogleapis\.com\b/.test((await client.settings()).endpoint ?? "")) {
+    findings.push({
+      status: "warn",
+      text: "not checked: soft delete, which retains deleted objects for 7 days by default",
+      advice: "Check that the bucket's policy is compatible with your data erasure deadline",
+    });
+  }
   if (lock === null) findings.push(notChecked("Object Lock", "GetBucketObjectLockConfiguration"));
   else if (lock.includes("<DefaultRetention")) {
     const years = textIn(lock, "Years");
@@ -106,7 +113,7 @@ function versioningFinding(xml: string | null, rules: readonly string[]): StoreF
   if (xml === null) return notChecked("versioning", "GetBucketVersioning");
   const status = textIn(xml, "Status");
   if (status === "") {
-    return { status: "ok", text: "versioning is off, so deletions are permanent" };
+    return { status: "ok", text: "versioning is off" };
   }
   // `NewerNoncurrentVersions` retains that number of versions indefinitely.
   const days = rules.flatMap((rule) => elementsIn(rule, "NoncurrentVersionExpiration"))
@@ -145,12 +152,12 @@ async function readConfiguration(client: S3Client, name: string): Promise<string
 }
 
 /**
- * Returns the enabled rules. Rules with a tag filter never apply, because Walrus does not tag
- * objects.
+ * Returns the enabled rules. Those of Google Cloud Storage have no status. Rules with a tag filter
+ * never apply, because Walrus does not tag objects.
  */
 function enabledRules(xml: string, element = "Rule"): string[] {
   return elementsIn(xml, element)
-    .filter((rule) => textIn(rule, "Status") === "Enabled" && !rule.includes("<Tag>"));
+    .filter((rule) => textIn(rule, "Status") !== "Disabled" && !rule.includes("<Tag>"));
 }
 
 /**
@@ -175,7 +182,7 @@ async function archiveClasses(
 
 /** Whether the rule applies to any object under `prefix`. */
 function overlaps(rule: string, prefix: string): boolean {
-  const rulePrefix = textIn(rule, "Prefix");
+  const rulePrefix = textIn(rule, "Prefix") || textIn(rule, "MatchesPrefix");
   return rulePrefix.startsWith(prefix) || prefix.startsWith(rulePrefix);
 }
 
@@ -197,6 +204,10 @@ function describeHarm(
       .map((xml) => `archives objects ${when(xml)}`),
     ...elementsIn(rule, "Expiration").filter((xml) => /<(Days|Date)>/.test(xml))
       .map((xml) => `deletes objects ${when(xml)}`),
+    // The form of Google Cloud Storage. The other conditions select only old versions.
+    ...elementsIn(rule, "Action").filter((xml) => xml.includes("<Delete"))
+      .filter(() => !/<IsLive>false|Noncurrent|<NumberOfNewerVersions>[1-9]/.test(rule))
+      .map(() => "deletes objects"),
   ];
   return effects.length === 0 ? null : `"${textIn(rule, "ID")}" ${effects.join(" and ")}`;
 }

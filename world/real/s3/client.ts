@@ -208,9 +208,9 @@ export class S3Client {
 
   #urlOf({ key, query = {} }: S3Request, { region, settings }: Route): URL {
     const bucket = this.#bucket;
-    const { addressingStyle, endpoint } = settings;
+    const { addressingStyle, endpoint, service } = settings;
     const origin = endpoint ??
-      `https://s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
+      `https://${service}.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
     // AWS's wildcard certificate does not cover bucket names with dots.
     const isVirtual = addressingStyle === "auto"
       ? endpoint === undefined && /^[a-z\d-]+$/.test(bucket)

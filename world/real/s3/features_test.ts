@@ -245,6 +245,14 @@ Deno.test("S3Store.review() reports configuration that retains deleted data", as
   server.configuration.lifecycle = rule("prod/", abort + expire());
   assert.equal(await problems(), "");
 
+  const kept = server.configuration.lifecycle;
+  const ofGoogle = (condition: string) =>
+    `${kept}<Rule><Action><Delete/></Action><Condition><Age>9</Age>${condition}</Condition></Rule>`;
+  server.configuration.lifecycle = ofGoogle("");
+  assert.match(await problems(), /^fail .* deletes objects$/);
+  server.configuration.lifecycle = ofGoogle("<IsLive>false</IsLive>");
+  assert.equal(await problems(), "");
+
   server.configuration.lifecycle += rule("", "<Expiration><Days>30</Days></Expiration>");
   server.configuration["object-lock"] = "<DefaultRetention><Years>2</Years></DefaultRetention>";
   assert.match(

@@ -36,6 +36,8 @@ export interface Encryption {
 export interface S3Settings {
   /** The endpoint URL without a trailing slash, or `undefined` for AWS. */
   endpoint: string | undefined;
+  /** The part of AWS's host name before the region, such as `s3` or `s3-fips.dualstack`. */
+  service: string;
   region: string;
   addressingStyle: "auto" | "path" | "virtual";
   /** The checksum in write requests. */
@@ -67,10 +69,9 @@ export async function readSettings(environment: Environment): Promise<S3Settings
   const find = (...names: string[]) => findSetting(names, { environment, profile });
   // Validate the STS endpoint here, because the SDK's errors would quote it unredacted.
   endpointOf(find("AWS_ENDPOINT_URL_STS"));
-  const ignoresEndpoints = /^true$/i.test(
-    find("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "ignore_configured_endpoint_urls")?.value ?? "",
-  );
-  const endpoint = ignoresEndpoints ? undefined : endpointOf(
+  const isSet = (name: string) =>
+    /^true$/i.test(find(`AWS_${name.toUpperCase()}`, name)?.value ?? "");
+  const endpoint = isSet("ignore_configured_endpoint_urls") ? undefined : endpointOf(
     find("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "s3.endpoint_url", "endpoint_url"),
   );
   const isWhenRequired = (name: string) =>
@@ -84,6 +85,8 @@ export async function readSettings(environment: Environment): Promise<S3Settings
   }
   return {
     endpoint,
+    service: (isSet("use_fips_endpoint") ? "s3-fips" : "s3") +
+      (isSet("use_dualstack_endpoint") ? ".dualstack" : ""),
     region: regionOf(find("AWS_REGION", "AWS_DEFAULT_REGION", "region")),
     addressingStyle,
     // `when_required` exists for object stores that reject `x-amz-checksum` headers. They all

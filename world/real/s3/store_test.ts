@@ -216,6 +216,9 @@ Deno.test("S3Store resolves a bucket's AWS endpoint, even in another region", as
       await using store = open(s3Environment(""), { url });
       await store.get("$a", { bytesMax: 2 ** 26 });
     }
+    const variants = { AWS_USE_FIPS_ENDPOINT: "true", AWS_USE_DUALSTACK_ENDPOINT: "true" };
+    await using store = open({ ...s3Environment(""), ...variants }, { url: "s3://backups" });
+    await store.get("a", { bytesMax: 2 ** 26 });
   } finally {
     globalThis.fetch = realFetch;
   }
@@ -223,6 +226,7 @@ Deno.test("S3Store resolves a bucket's AWS endpoint, even in another region", as
     "https://backups.s3.us-east-1.amazonaws.com/prod/%24a",
     "https://backups.s3.eu-west-1.amazonaws.com/prod/%24a",
     "https://s3.us-east-1.amazonaws.com/my.backups/%24a",
+    "https://backups.s3-fips.dualstack.us-east-1.amazonaws.com/a",
   ]);
 });
 
