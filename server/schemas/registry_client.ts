@@ -25,8 +25,9 @@ const CACHE_CHARS_MAX = 4 * 1024 * 1024;
  * replaced.
  */
 const ID_MS = 600_000;
-/** The same for a subject's version, and for a failure. */
+/** The same for a subject's version, for the subjects of a schema, and for a failure. */
 const VERSION_MS = 1000;
+const SUBJECTS_MS = 10_000;
 const FAILURE_MS = 10_000;
 /** Each topic may cause one failed lookup a second, after a burst of this many. */
 const FAILURES_BURST = 10;
@@ -38,6 +39,9 @@ const RegistryResponse = z.object({
   references: z.array(z.object({ name: z.string(), subject: z.string(), version: z.int() }))
     .nullish(),
 });
+
+const SubjectsResponse = z.array(z.object({ subject: z.string() }));
+const IdsResponse = z.array(z.object({ id: z.int32() }));
 
 /** How a node reaches the registry. */
 export interface RegistryAccess {
@@ -52,10 +56,15 @@ export interface RegisteredSchema extends SchemaSource {
   readonly id: number | null;
 }
 
+interface Budget {
+  bytes: number;
+  readonly endMs: number;
+}
+
 interface Entry {
-  readonly result: Promise<RegisteredSchema>;
+  readonly result: Promise<unknown>;
   /** The last successful result. */
-  schema: RegisteredSchema | null;
+  value: unknown;
   chars: number;
   endMs: number;
 }
@@ -84,22 +93,47 @@ export class RegistryClient {
     return this.#lookUp(`schemas/${id.includes("-") ? "guids" : "ids"}/${id}`, {
       topic,
       cacheMs: ID_MS,
+      load: (path) => this.#fetch(path),
     });
+  }
+
+  /** Returns the subjects that have the schema, also deleted ones. `id` is as for {@link byId}. */
+  subjectsOf(id: string, topic: string): Promise<string[]> {
+    const load = async () => {
+      const budget = this.#newBudget();
+      const ids = id.includes("-")
+        ? await this.#get(`schemas/guids/${id}/ids`, IdsResponse, budget)
+        : [{ id }];
+      const subjects: string[] = [];
+      for (const each of ids) {
+        const path = `schemas/ids/${each.id}/versions?deleted=true`;
+        for (const { subject } of await this.#get(path, SubjectsResponse, budget)) {
+          subjects.push(subject);
+        }
+      }
+      return subjects;
+    };
+    return this.#lookUp(`subjects of ${id}`, { topic, cacheMs: SUBJECTS_MS, load });
   }
 
   /** @param name `version` is a number or `latest`. */
   byVersion(name: { subject: string; version: string }, topic: string): Promise<RegisteredSchema> {
-    return this.#lookUp(versionPath(name), { topic, cacheMs: VERSION_MS });
+    const load = (path: string) => this.#fetch(path);
+    return this.#lookUp(versionPath(name), { topic, cacheMs: VERSION_MS, load });
   }
 
-  #lookUp(
+  #lookUp<Value>(
     path: string,
-    { cacheMs, topic }: { cacheMs: number; topic: string },
-  ): Promise<RegisteredSchema> {
+    { cacheMs, load, topic }: {
+      cacheMs: number;
+      topic: string;
+      load: (path: string) => Promise<Value>;
+    },
+  ): Promise<Value> {
     const cached = this.#entries.get(path);
     const nowMs = this.#clock.nowMs();
-    if (cached && nowMs < cached.endMs) return cached.result;
-    const stale = cacheMs === ID_MS ? cached?.schema ?? null : null;
+    if (cached && nowMs < cached.endMs) return cached.result as Promise<Value>;
+    const stale = cacheMs === VERSION_MS ? null : (cached?.value ?? null) as Value | null;
     const failures = this.#failures.get(topic) ??
       new RateLimit(1, nowMs, { burstMs: 1000 * FAILURES_BURST });
     const refusal = nowMs < this.#outage.endMs
@@ -114,14 +148,14 @@ export class RegistryClient {
     }
     this.#failures.renew(topic, failures);
     this.#lookups++;
-    const result = this.#fetch(path).then((schema) => {
+    const result = load(path).then((value) => {
       Object.assign(entry, {
-        schema,
-        chars: JSON.stringify(schema).length,
+        value,
+        chars: JSON.stringify(value).length,
         endMs: this.#clock.nowMs() + cacheMs,
       });
       this.#evict();
-      return schema;
+      return value;
     }, (error) => {
       // The wait earns no allowance. Otherwise a slow registry would be asked for every id.
       failures.take(1 + (this.#clock.nowMs() - nowMs) / 1000, this.#clock.nowMs());
@@ -129,7 +163,7 @@ export class RegistryClient {
       if (stale && error instanceof UnavailableError) return stale;
       throw error;
     }).finally(() => this.#lookups--);
-    const entry: Entry = { result, schema: stale, chars: cached?.chars ?? 0, endMs: Infinity };
+    const entry: Entry = { result, value: stale, chars: cached?.chars ?? 0, endMs: Infinity };
     this.#entries.renew(path, entry);
     return result;
   }
@@ -143,12 +177,16 @@ export class RegistryClient {
     }
   }
 
+  #newBudget(): Budget {
+    return { bytes: SCHEMA_BYTES_MAX, endMs: this.#clock.nowMs() + LOOKUP_MS_MAX };
+  }
+
   async #fetch(path: string): Promise<RegisteredSchema> {
-    const budget = { bytes: SCHEMA_BYTES_MAX, endMs: this.#clock.nowMs() + LOOKUP_MS_MAX };
+    const budget = this.#newBudget();
     const seen = new Set<string>();
     const references: { name: string; text: string }[] = [];
     const visit = async (path: string) => {
-      const found = await this.#get(path, budget);
+      const found = await this.#get(path, RegistryResponse, budget);
       for (const { name, ...version } of found.references ?? []) {
         if (seen.has(name)) continue;
         if (seen.add(name).size > REFERENCES_MAX) {
@@ -166,10 +204,7 @@ export class RegistryClient {
     return { id, format: schemaType ?? "AVRO", text, references };
   }
 
-  async #get(
-    path: string,
-    budget: { bytes: number; endMs: number },
-  ): Promise<z.infer<typeof RegistryResponse>> {
+  async #get<Value>(path: string, shape: z.ZodType<Value>, budget: Budget): Promise<Value> {
     const { http, url } = this.#access;
     const isFirst = budget.bytes === SCHEMA_BYTES_MAX;
     const timeoutMs = Math.max(1, Math.round(budget.endMs - this.#clock.nowMs()));
@@ -189,7 +224,7 @@ export class RegistryClient {
       throw new InvalidSettingError(`the schema registry has no ${path.slice(0, 300)}`);
     }
     const found = status === 200 &&
-      await Promise.try(() => RegistryResponse.parse(JSON.parse(text))).catch(() => null);
+      await Promise.try(() => shape.parse(JSON.parse(text))).catch(() => null);
     if (found) return found;
     const flag = status === 401 || status === 403
       ? "--schema-registry-credentials-file"

@@ -5,10 +5,15 @@
  */
 
 import { type Clock, concatBytes, errorMessage, Semaphore } from "../../world/mod.ts";
-import { BoundedMap, InvalidSettingError, UnavailableError } from "../common/mod.ts";
+import {
+  BoundedMap,
+  ForbiddenError,
+  InvalidSettingError,
+  UnavailableError,
+} from "../common/mod.ts";
 import type { CodecRequest, Outcome } from "./formats/types.ts";
 import { Quarantine } from "./quarantine.ts";
-import { type RegistryAccess, RegistryClient } from "./registry_client.ts";
+import { type RegisteredSchema, type RegistryAccess, RegistryClient } from "./registry_client.ts";
 import {
   type Content,
   frame,
@@ -71,6 +76,13 @@ export interface SchemaChoice {
   readonly messageName?: string | undefined;
 }
 
+/** The topic of a request, and the rights of its client. */
+export interface SchemaScope {
+  readonly topic: string;
+  /** Whether the client may read another topic. Absent if it may read all. */
+  readonly mayRead?: ((topic: string) => boolean) | undefined;
+}
+
 interface Conversion extends Omit<CodecRequest, "bytes" | "lengths"> {
   readonly topic: string;
   readonly id: number | string;
@@ -115,8 +127,9 @@ export class SchemaCodec {
    */
   async decode(
     messages: readonly Content[],
-    { signal, topic }: { topic: string; signal: AbortSignal },
+    { signal, ...client }: SchemaScope & { signal: AbortSignal },
   ): Promise<Decoded[]> {
+    const { topic } = client;
     const jobs = new Map<string, Job[]>();
     const batch = messages.slice(0, BATCH_INPUTS_MAX);
     const hasSubject = {
@@ -160,7 +173,7 @@ export class SchemaCodec {
           : { topic };
         chars += await this.#decodeFirst(
           jobs.get(`${result === key ? "key" : "value"} ${result!.schemaId}`)!,
-          scope,
+          { ...scope, client },
         );
       }
       if (this.#clock.scheduler.isTimeUp) await this.#clock.scheduler.next("request");
@@ -183,9 +196,11 @@ export class SchemaCodec {
    */
   async encode<Message extends Content>(
     messages: readonly Message[],
-    { choice, part, topic }: { choice: SchemaChoice; part: Part; topic: string },
+    { choice, part, ...client }: SchemaScope & { choice: SchemaChoice; part: Part },
   ): Promise<Message[]> {
+    const { topic } = client;
     const { messageName, subject = `${topic}-${part}`, version } = choice;
+    if (!maySee(client, subject)) throw hiddenSchemaError(`the subject ${subject}`);
     const schema = await this.registry.byVersion({ subject, version }, topic);
     const { id } = schema;
     if (id === null) {
@@ -236,8 +251,9 @@ export class SchemaCodec {
    */
   async encodeKey(
     json: string,
-    { like, topic }: { like?: Content; topic: string },
+    { like, ...client }: SchemaScope & { like?: Content },
   ): Promise<Uint8Array | null> {
+    const { topic } = client;
     const text = new TextEncoder().encode(json);
     const hasSubject = await this.#hasSubject(`${topic}-key`);
     if (like === undefined) {
@@ -251,12 +267,31 @@ export class SchemaCodec {
     const [outcome] = await this.#convert([{ payload: text }], {
       ...scope,
       operation: "encode",
-      schema: await this.registry.byId(scope.id, scope.topic),
+      schema: await this.schemaOf(scope.id, client, scope.topic),
       like: found.payload.subarray(0, INDEXES_BYTES).toBase64(),
       mayHaveWindow: hasSubject !== false,
     });
     if (typeof outcome !== "string") throw new InvalidSettingError(outcome!.error);
     return keyLike(like, Uint8Array.fromBase64(outcome));
+  }
+
+  /**
+   * Returns a schema that the client may see. ⛔ A client can put any id into a message, and its
+   * JSON would reveal the schema.
+   *
+   * @param account Whose allowance of failed lookups is used.
+   * @throws {ForbiddenError | InvalidSettingError | UnavailableError}
+   */
+  async schemaOf(
+    id: string,
+    client: SchemaScope,
+    account: string = client.topic,
+  ): Promise<RegisteredSchema> {
+    const schema = await this.registry.byId(id, account);
+    if (client.mayRead === undefined) return schema;
+    const subjects = await this.registry.subjectsOf(id, account);
+    if (subjects.some((subject) => maySee(client, subject))) return schema;
+    throw hiddenSchemaError(`schema ${id}`);
   }
 
   /** While the registry is unavailable, the last answer stays. Without one, it returns `null`. */
@@ -280,10 +315,10 @@ export class SchemaCodec {
    */
   async #decodeFirst(
     jobs: Job[],
-    scope: Pick<Conversion, "mayHaveWindow" | "topic">,
+    { client, ...scope }: Pick<Conversion, "mayHaveWindow" | "topic"> & { client: SchemaScope },
   ): Promise<number> {
     const id = jobs[0]!.result.schemaId;
-    const outcomes = await this.registry.byId(id, scope.topic)
+    const outcomes = await this.schemaOf(id, client, scope.topic)
       .then((schema) => this.#convert(jobs, { operation: "decode", schema, id, ...scope }))
       .catch((error) => {
         if (error instanceof BusyError) throw error;
@@ -354,4 +389,18 @@ export class SchemaCodec {
       return await this.#run(inputs.slice(0, 1), conversion);
     }
   }
+}
+
+/** `TOPIC-key`, `TOPIC-value` and `TOPIC-RECORD` belong to the topic. `RECORD` counts as one. */
+function maySee({ mayRead, topic }: SchemaScope, subject: string): boolean {
+  const owner = subject.replace(/-[^-]*$/, "");
+  return mayRead === undefined || owner === topic || mayRead(owner);
+}
+
+function hiddenSchemaError(what: string): ForbiddenError {
+  return new ForbiddenError(
+    "topic",
+    `${what} belongs to no topic that you may read: a superuser can grant read on the topic ` +
+      "of its subject. For a subject such as shop.Order, grant it on a topic of that name",
+  );
 }

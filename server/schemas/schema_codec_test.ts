@@ -128,3 +128,31 @@ Deno.test("SchemaCodec reports eight bytes as undecoded while their subject is u
   const value = Uint8Array.of(...VALID.value, 0, 0);
   assert.match((await decode("t", { value })).error!, /whether it has t-value/);
 });
+
+Deno.test("SchemaCodec shows only the schemas of topics that the client may read", async () => {
+  const subjects = [
+    "t-value",
+    "other-key",
+    "t-shop.Order",
+    "shop.Order",
+    "secret-value",
+    "t-x-key",
+  ];
+  const { codec } = setUp(Object.fromEntries(subjects.flatMap((subject, at) => [
+    [`/schemas/ids/${at + 1}`, SCHEMA],
+    [`/schemas/ids/${at + 1}/versions?deleted=true`, [{ subject, version: 1 }]],
+    [`/subjects/${subject}/versions/1`, SCHEMA],
+  ])));
+  const scope = { topic: "t", mayRead: (name: string) => ["other", "shop.Order"].includes(name) };
+  for (const [at, subject] of subjects.entries()) {
+    const message = { ...VALID, value: Uint8Array.of(0, 0, 0, 0, at + 1, 2) };
+    const [decoded] = await codec.decode([message], { ...scope, signal: AbortSignal.any([]) });
+    const choice = { subject, version: "1" };
+    const results = await Promise.allSettled([
+      codec.schemaOf(`${at + 1}`, scope),
+      codec.encode([{ ...VALID, value: null }], { ...scope, choice, part: "value" }),
+    ]);
+    const seen = results.map(({ status }) => status === "fulfilled");
+    assert.deepEqual([...seen, "json" in decoded!.value!], Array(3).fill(at < 4), subject);
+  }
+});

@@ -13,6 +13,8 @@ export class TestRegistry implements AsyncDisposable {
     ({ headers, url }) => {
       const path = new URL(url).pathname;
       this.requests.push({ path, authorization: headers.get("authorization") });
+      const listed = this.#schemas.filter((_, i) => path === `/schemas/ids/${i + 1}/versions`);
+      if (listed.length > 0) return Response.json(listed.map(({ subject }) => ({ subject })));
       const found = this.#schemas.findLast(({ subject }, i) =>
         path === `/schemas/ids/${i + 1}` || path.startsWith(`/subjects/${subject}/`)
       );

@@ -6,7 +6,7 @@
 
 import { z } from "@hono/zod-openapi";
 import { UnavailableError } from "../../../common/mod.ts";
-import type { Content, Decoded, SchemaCodec } from "../../../schemas/mod.ts";
+import type { Content, Decoded, SchemaCodec, SchemaScope } from "../../../schemas/mod.ts";
 import type { Message } from "./message_json.ts";
 import { invalidRequest } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";
@@ -50,13 +50,13 @@ export async function decoderOf(
 ): Promise<MessageDecoder | null> {
   if (call.query.decode !== "true" || call.deps.schemas === undefined) return null;
   const codec = await codecFor("read", call);
-  const { closed: signal, params: { topic } } = call;
+  const { closed: signal } = call;
   return {
     hasSchema: (message) => codec.hasSchema(message),
     decode: (messages) =>
       signal.aborted
         ? Promise.reject(new UnavailableError("the client has disconnected"))
-        : codec.decode(messages, { signal, topic }),
+        : codec.decode(messages, { signal, ...scopeOf(call) }),
   };
 }
 
@@ -88,10 +88,17 @@ export async function maybeEncode<Each extends Content>(
     messages = await codec.encode(messages, {
       choice: { messageName, subject, version },
       part,
-      topic: call.params.topic,
+      ...scopeOf(call),
     });
   }
   return messages;
+}
+
+/** Returns what limits the schemas of a call. */
+export function scopeOf({ access, params: { topic } }: TopicCall): SchemaScope {
+  const mayRead = (name: string) => access.may("read", "topic", name);
+  // Only the pattern `*` matches an empty name.
+  return mayRead("") ? { topic } : { topic, mayRead };
 }
 
 /** The topic must exist, because each topic has its own allowance of requests to the registry. */

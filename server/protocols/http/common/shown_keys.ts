@@ -10,7 +10,7 @@ import { getInt32, putInt32 } from "../../../../world/mod.ts";
 import { InvalidSettingError, UnavailableError } from "../../../common/mod.ts";
 import type { Content } from "../../../schemas/mod.ts";
 import type { DecodedParts } from "./message_json.ts";
-import { codecFor, type TopicCall } from "./schema_conversion.ts";
+import { codecFor, scopeOf, type TopicCall } from "./schema_conversion.ts";
 
 /** Maximum number of schema ids that are tried. Each costs a scan of the topic's keys. */
 const SCHEMAS_MAX = 16;
@@ -34,6 +34,7 @@ export async function findShownKey(
   if (call.query.decode !== "true" || call.deps.schemas === undefined || !isJson(json)) return null;
   const { broker: { tables }, params: { topic } } = call;
   const codec = await codecFor("read", call);
+  const scope = scopeOf(call);
   const wanted = compact(json);
   let likeliest: Uint8Array | null = null;
   // A newer schema adds its defaults, so its key may be shown differently. That key is only the
@@ -47,18 +48,18 @@ export async function findShownKey(
     return await keyShownAs(wanted, { call, messages: [row.message] });
   };
   // An outage of the registry matters only if a key has a schema.
-  const latest = await maybeFind(await codec.encodeKey(json, { topic }).catch(nullIfUnfitOrDown));
+  const latest = await maybeFind(await codec.encodeKey(json, scope).catch(nullIfUnfitOrDown));
   if (latest !== null) return latest;
   const { plain, samples } = await samplesOf(call);
   // Without a subject, a key of eight bytes isn't decoded, but others with its id are.
   for (const like of plain) {
-    const key = await codec.encodeKey(json, { like, topic }).catch(nullIfUnfitOrDown);
+    const key = await codec.encodeKey(json, { like, ...scope }).catch(nullIfUnfitOrDown);
     const row = key && (await tables.newest(topic, key)).row;
     if (row && await keyShownAs(wanted, { call, messages: [row.message] })) return key;
   }
   if (samples.length === 0) return likeliest;
   for (const like of samples.reverse()) {
-    const key = await maybeFind(await codec.encodeKey(json, { like, topic }).catch(nullIfUnfit));
+    const key = await maybeFind(await codec.encodeKey(json, { like, ...scope }).catch(nullIfUnfit));
     if (key !== null) return key;
   }
   // JSON doesn't determine the bytes: it lacks a union's branch, and Protobuf's message type and
@@ -87,7 +88,7 @@ async function decodeKeys(messages: readonly Content[], call: TopicCall): Promis
   const codec = await codecFor("read", call);
   return await codec.decode(
     messages.map(({ headers, key }) => ({ headers, key, value: null })),
-    { signal: call.closed, topic: call.params.topic },
+    { signal: call.closed, ...scopeOf(call) },
   );
 }
 

@@ -13,7 +13,7 @@ import {
   NewMessage,
 } from "../common/message_json.ts";
 import { jsonOf, type Route, route } from "../common/routes.ts";
-import { codecFor, ENCODE_QUERY, maybeEncode } from "../common/schema_conversion.ts";
+import { codecFor, ENCODE_QUERY, maybeEncode, scopeOf } from "../common/schema_conversion.ts";
 import { TopicPath } from "../common/schemas.ts";
 
 /** A schema with its references. */
@@ -35,10 +35,8 @@ export const REGISTRY_ROUTES: readonly Route[] = [
     }),
     response: jsonOf(SchemaText, "The schema, as the registry has it"),
   }, async (call) => {
-    const { format, references, text } = await (await codecFor("read", call)).registry.byId(
-      call.params.id,
-      call.params.topic,
-    );
+    const codec = await codecFor("read", call);
+    const { format, references, text } = await codec.schemaOf(call.params.id, scopeOf(call));
     return { format, text, references: [...references] };
   }),
 
@@ -51,10 +49,7 @@ export const REGISTRY_ROUTES: readonly Route[] = [
     response: jsonOf(z.array(DecodedParts), "The results for the first messages, at least one"),
   }, async (call) => {
     const codec = await codecFor("read", call);
-    return await codec.decode(call.json.map(messageOf), {
-      signal: call.closed,
-      topic: call.params.topic,
-    });
+    return await codec.decode(call.json.map(messageOf), { signal: call.closed, ...scopeOf(call) });
   }),
 
   route(
