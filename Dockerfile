@@ -22,8 +22,6 @@ RUN groupadd --gid 65532 walrus \
 COPY --from=build /usr/lib/walrus /usr/lib/walrus
 COPY --from=build /usr/bin/walrus /usr/bin/walrus
 LABEL org.opencontainers.image.title=Walrus
-# A published port can't reach a listener on the container's loopback address.
-ENV WALRUS_CLIENT_HOST=0.0.0.0
 # Trust /etc/ssl/certs, which an operator can replace, instead of the runtime's built-in certificates.
 ENV DENO_TLS_CA_STORE=system
 # The default data directory. A flag in CMD would be lost with any other argument.

@@ -7,7 +7,7 @@ services:
   walrus:
     build: .
     # Port 9094 serves the host. To use another port there, replace 8080 in both lines.
-    command: serve --node-id 1 --data-dir /var/lib/walrus --client-advertise-host walrus --client-listener 9094=127.0.0.1:8080
+    command: serve --node-id 1 --data-dir /var/lib/walrus --client-host 0.0.0.0 --client-advertise-host walrus --client-listener 9094=127.0.0.1:8080
     ports: ["127.0.0.1:8080:9094"]
     volumes: ["data:/var/lib/walrus"]
     read_only: true

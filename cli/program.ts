@@ -265,17 +265,22 @@ function makeJoinTokenCommand(output: Output): Command {
     .addHelpText("after", JOIN_TOKEN_HELP)
     .action(async ({ dataDir }: { dataDir: string }) => {
       const { newJoinToken } = await import("./serve/join_token.ts");
-      output.out(`${await newJoinToken(dataDir)}\n`);
+      const nowMs = Date.now();
+      const token = await newJoinToken(dataDir, nowMs);
+      // The tokens of one second are equal, and each admits only one node.
+      await new Promise((resolve) => setTimeout(resolve, 1000 - nowMs % 1000));
+      output.out(`${token}\n`);
     });
 }
 
 const JOIN_TOKEN_HELP = `
-Run this command on the host of any node. The token is valid for 30 minutes.
+Run this command on the host of any node. A token admits one node, within 30
+minutes. Other users of a host can see flags, so pass it in the environment.
 A node that has the cluster's --cluster-password-file doesn't need a token.
 
 Examples:
   walrus join-token --data-dir ./data/1
-  walrus serve --node-id 4 --join db1:6000 --join-token <token>`;
+  walrus serve --node-id 4 --join db1:6000   # with WALRUS_JOIN_TOKEN set`;
 
 const DUMP_HELP = `
 Use this command to salvage messages when too few nodes remain for a quorum.

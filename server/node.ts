@@ -583,7 +583,7 @@ export class RunningNode implements Node {
     const identity = this.#identity;
     const { signal } = this.#startAbort;
     const { join, joinToken } = this.#config;
-    // ⛔ The check of the backup has run only on a node that is first in its list.
+    // ⛔ Only a node that is first in its list restores a backup.
     const mayBootstrap = join !== null && joinToken === undefined && !this.#world.beforeBootstrap;
     const deps = {
       ...this.#world,
@@ -603,7 +603,13 @@ export class RunningNode implements Node {
     this.#isAnnounced ||= asksToJoin;
     const hasJoined = asksToJoin &&
       await joinCluster(identity, deps, { addresses, self });
-    if (!hasJoined) await this.#bootstrapGuard.makeCluster(identity, this.#config, deps);
+    if (!hasJoined) {
+      const checking = this.#world.requireNoBackup?.();
+      if (checking) await untilAborted([signal], checking);
+      signal.throwIfAborted();
+      await checking;
+      await this.#bootstrapGuard.makeCluster(identity, this.#config, deps);
+    }
     delete identity.isJoining;
     await this.#identityFile.save();
   }

@@ -13,14 +13,17 @@ import {
   type NodeConfig,
   Passwords,
   type SettingValues,
+  UnavailableError,
 } from "./common/mod.ts";
 import {
   type Change,
+  endSession,
   hasLogins,
   LOGIN_SOURCES,
   type Metadata,
   type MetadataState,
   newUserSecret,
+  PASSWORD_REGISTRATION,
   publicAclsOf,
 } from "./metadata/mod.ts";
 import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
@@ -55,6 +58,7 @@ export class NodeAccess {
   readonly #sources: string;
   /** The cached result of `hasLogins()`, which every request of an open cluster needs. */
   #hasLogins = false;
+  #metadata: Metadata | null = null;
   #verifier: TokenVerifier | null = null;
   #certificates: CertificateLogins | null = null;
 
@@ -82,6 +86,13 @@ export class NodeAccess {
       storageQuotas: this.storageQuotas,
       auditLog: auditLogger && new AuditLog(auditLogger.child({ node: config.nodeId }), clock),
       users: () => state().users,
+      sessions: {
+        state,
+        end: async (session) => {
+          if (this.#metadata === null) throw new UnavailableError("the node is starting: retry");
+          await endSession({ metadata: this.#metadata, nowMs: clock.wallMs() }, session);
+        },
+      },
       publicAcls: () => publicAclsOf(state()),
       hasLogins: () => this.#hasLogins || this.#sources !== "",
       verifier: () => this.#verifier,
@@ -96,7 +107,10 @@ export class NodeAccess {
 
   /** The settings that the node registers in metadata. */
   get registration(): SettingValues {
-    return this.#sources === "" ? {} : { [LOGIN_SOURCES]: this.#sources };
+    return {
+      ...this.passwords.areNeeded && PASSWORD_REGISTRATION,
+      ...this.#sources !== "" && { [LOGIN_SOURCES]: this.#sources },
+    };
   }
 
   /**
@@ -106,6 +120,7 @@ export class NodeAccess {
   async open(metadata: Metadata): Promise<void> {
     const { clusterSecret, config: { clientCertificates, issuers = [] }, jobs } = this.#deps;
     const { clock, http, random, readConfigFile } = this.#deps.world;
+    this.#metadata = metadata;
     if (clientCertificates) {
       const { CertificateLogins } = await import("./auth/certificate_logins.ts");
       this.#certificates = new CertificateLogins(

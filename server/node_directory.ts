@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { LogStore } from "../storage/mod.ts";
+import { ForeignDirectoryError, type LogStore } from "../storage/mod.ts";
 import type { Logger } from "../world/mod.ts";
 import { IdentityFile, newIdentity, openIdentity } from "./cluster/membership/identity.ts";
 import { NodeSecret } from "./cluster/membership/mod.ts";
@@ -41,6 +41,14 @@ export async function openNodeDirectory(
   const identityFile = await openIdentity(disk, config.nodeId, random);
   const { identity } = identityFile;
   const isMember = identity.clusterId !== null;
+  const hasPassword = config.passwords?.areNeeded === true;
+  // ⛔ Otherwise a forgotten flag or an empty variable would open the cluster.
+  if (isMember && identity.hadPassword && !hasPassword && !config.removesPassword) {
+    throw new ForeignDirectoryError(
+      "the cluster has a password, but this node was given none: pass --cluster-password-file <path>. " +
+        "To run without one from now on, start each node once with --remove-cluster-password",
+    );
+  }
   if (identity.format < METADATA_FORMAT_MIN) {
     logger.log("warn", "converting the data of an earlier release; this can't be rolled back", {
       metadataVersion: identity.format,
@@ -52,7 +60,10 @@ export async function openNodeDirectory(
   const store = await openNodeStore(config, world, { logger, urgent, isMember });
   observeStore(store, jobs);
   const stopErasure = startErasure({ store, jobs, clock, checkIntervalMs: config.monitorCheckMs });
-  if (!isMember && membersOf(config).length > 0) identity.isJoining = true; // saved with the epoch
+  // These changes are saved with the epoch.
+  if (!isMember && membersOf(config).length > 0) identity.isJoining = true;
+  if (hasPassword) identity.hadPassword = true;
+  else delete identity.hadPassword;
   let epochs: NodeEpochHistory | undefined;
   try {
     epochs = await NodeEpochHistory.begin(identityFile, { uuid: random.uuid(), logger });

@@ -185,7 +185,7 @@ function endpointsOf(components: Components): Endpoints[] {
   const answered = (node: number) => components.routes.forwarded.drained(node);
   return [
     serveMetadata(base),
-    serveJoin({ raft, metadata, peers, cluster: base }),
+    serveJoin({ clock, raft, metadata, peers, cluster: base }),
     serveDiscovery(peers),
     serveAvailability({ metadata, peers, unavailableNodes: components.unavailableNodes, answered }),
     components.secretRotation.endpoints,

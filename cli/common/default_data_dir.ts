@@ -9,10 +9,10 @@ export const DATA_DIR_DEFAULT = "./data";
 
 /**
  * The environment variable that the container image sets to the path of its volume. That path is
- * then the default data directory. The image doesn't set `WALRUS_DATA_DIR`, because a node could
- * not tell that default from a directory that the user has chosen.
+ * then the default data directory, and a node listens on all addresses. The image sets neither
+ * flag's variable, because a node could not tell those defaults from the user's choice.
  */
-const IMAGE_VOLUME_VARIABLE = "WALRUS_IMAGE_VOLUME";
+export const IMAGE_VOLUME_VARIABLE = "WALRUS_IMAGE_VOLUME";
 
 /** Returns the volume in the container image, and `./data` elsewhere. */
 export function defaultDataDir(

@@ -4,10 +4,11 @@
  * @module
  */
 
-import { type DirectoryPlan, LOCK_USER } from "../../server/features/backup/restore/mod.ts";
+import { type DirectoryPlan, needsLock } from "../../server/features/backup/restore/mod.ts";
 import { offsetsText } from "../../server/features/salvage/loss_text.ts";
-import { hasLogins, isCompacted, isInternal, logStartOffsetOf } from "../../server/metadata/mod.ts";
+import { isCompacted, isInternal, logStartOffsetOf } from "../../server/metadata/mod.ts";
 import { bytesText, counted } from "../../world/units.ts";
+import { LOCK_TEXT } from "./opened_backup.ts";
 
 /**
  * Returns one line per finding. The list is complete, because it is the only record of the loss.
@@ -39,7 +40,7 @@ function sourcesOf({ lastActivitiesMs, survivors }: DirectoryPlan): string[] {
 }
 
 function keptOf(
-  { coordinator, inBucket, isLocked, partitions, sources, state }: DirectoryPlan,
+  { coordinator, inBucket, partitions, sources, state }: DirectoryPlan,
 ): string[] {
   const topics = [...state.topics.keys()].filter((name) => !isInternal(name));
   let offsets = 0;
@@ -53,7 +54,7 @@ function keptOf(
     offset: offsets,
     group: coordinator.groupCount,
     queue: topics.reduce((sum, name) => sum + state.queues.of(name).size, 0),
-    user: isLocked ? 0 : state.users.byName.size,
+    user: state.users.byName.size,
     ACL: state.users.aclCount,
   };
   const lines = [Object.entries(counts).map(([noun, count]) => counted(count, noun)).join(", ")];
@@ -67,7 +68,7 @@ function keptOf(
 }
 
 function lossesOf(
-  { guessedTopics, isLocked, sources, state, withoutEnd }: DirectoryPlan,
+  { guessedTopics, sources, state, withoutEnd }: DirectoryPlan,
 ): string[] {
   const lines: string[] = [];
   for (const [name, { hidden, isStateLost, lost }] of sources) {
@@ -92,16 +93,11 @@ function lossesOf(
       `${name}: its settings, queues and empty partitions. It retains all messages until you configure it`,
     );
   }
-  if (isLocked) {
-    lines.push(
-      `all users. The user ${LOCK_USER} has no password, and keeps the cluster closed. Add yours with walrus cli --data-dir <path> users add <name>`,
-    );
-  }
   return lines;
 }
 
 function doubtsOf(
-  { isDamaged, sources, state, survivors }: DirectoryPlan,
+  { isDamaged, logins, sources, state, survivors }: DirectoryPlan,
 ): string[] {
   const nodeCount = Math.max(state.nodes.size, 1 + (survivors[0]!.identity?.peers.length ?? 0));
   const lines: string[] = [];
@@ -120,11 +116,9 @@ function doubtsOf(
       "whether the backup has the lost data. This command doesn't read the bucket: compare with walrus restore --bucket <url> --dry-run",
     );
   }
-  // `node.json` records the first user only after the Raft log, so both may lack it.
-  if ((nodeCount > 1 || isDamaged) && !hasLogins({ nodes: new Map(), users: state.users })) {
+  if (needsLock({ logins, state })) {
     lines.push(
-      "whether the cluster had users. This directory shows none, so without a cluster password the new cluster is OPEN to all clients. " +
-        "If it had users, start it with --client-host 127.0.0.1, and add them with walrus cli users add <name>",
+      `which users the cluster had. ${LOCK_TEXT} If it had none, restore with --allow-anonymous`,
     );
   }
   if (nodeCount > 1) {

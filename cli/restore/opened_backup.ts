@@ -11,6 +11,7 @@ import {
   type Hole,
   isoText,
   lastCompleteBefore,
+  LOCK_USER,
   planRestore,
   type RestorePlan,
   withUntrusted,
@@ -27,6 +28,9 @@ import { bytesText, counted, durationText, grouped } from "../../world/units.ts"
 const WARNINGS_MAX = 10;
 /** Minimum interval between retry messages for a failing bucket, in milliseconds. */
 const RETRY_LOG_INTERVAL_MS = 10_000;
+/** Explains a restored cluster that has lost its users. */
+export const LOCK_TEXT = `The user ${LOCK_USER} has no password, and keeps the cluster closed. ` +
+  "Add yours with walrus cli --data-dir <path> users add <name>.";
 
 /** Plans the restore, passes the plan to `use`, and then closes the bucket. */
 export async function withPlan<T>(

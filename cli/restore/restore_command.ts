@@ -63,6 +63,10 @@ export function makeRestoreCommand(
         .conflicts(["bucket", "at", "cluster", "json", "download", "topic", "as", "consumers"]),
     )
     .option("--yes", "with --from-dir, don't ask for confirmation")
+    .addOption(
+      new Option("--allow-anonymous", "with --from-dir, state that the cluster had no login")
+        .conflicts("bucket"),
+    )
     .option("--dry-run", "only show what would be restored")
     .option("--json", "with --dry-run, print JSON")
     .option(
@@ -141,7 +145,8 @@ function time(text: string): number {
 const HELP = `
 The restored node bootstraps a new cluster. Other nodes join it with empty
 disks. To resume an interrupted restore, run the same command again. By default,
-all data is downloaded if it is at most 16 GB and fits on the disk.
+all data is downloaded if it is at most 16 GB and fits on the disk, or if the
+old cluster still writes to the backup.
 
 Exit codes: 0 success, 1 the restore failed or the backup is incomplete.
 

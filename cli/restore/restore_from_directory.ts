@@ -55,6 +55,7 @@ export interface DirectoryRestoreFlags {
   nodeId?: number | undefined;
   dryRun?: boolean;
   yes?: boolean;
+  allowAnonymous?: boolean;
 }
 
 /** A directory that is read. Its disk holds the lock. */
@@ -140,7 +141,7 @@ async function planAndRestore(run: Run): Promise<void> {
   const deps = {
     clock: new RealClock(),
     crc32c: sources[0]!.disk.crc32c,
-    random: new RealRandom(),
+    isOpen: run.allowAnonymous === true,
   };
   const files = await Promise.all(sources.map(({ disk }) => disk.list()));
   const totalBytes = files.flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);

@@ -4,9 +4,11 @@
  * @module
  */
 
-import { suggestCommand } from "../../world/mod.ts";
+import { sleep, suggestCommand } from "../../world/mod.ts";
 import {
   isUnfoldable,
+  listBackups,
+  needsLock,
   planInPlace,
   requireEmpty,
   restore,
@@ -15,12 +17,13 @@ import {
 } from "../../server/features/backup/restore/mod.ts";
 import { openDisk, type RealDisk } from "../../storage/disk/mod.ts";
 import { RealClock, RealRandom } from "../../world/real/mod.ts";
-import { defaultDataDir, describeError, EXIT, FailureError } from "../common/mod.ts";
+import { defaultDataDir, describeError, EXIT, FailureError, type Output } from "../common/mod.ts";
 import { chownToDirectoryOwner, prepareDataDirectory, volumeOf } from "../common/data_directory.ts";
 import type { RestoreDeps, RestoreFlags } from "./types.ts";
 import {
   describeLosses,
   describePausedMirror,
+  LOCK_TEXT,
   restorePointLine,
   suggestRestorePoint,
   warningsOf,
@@ -28,12 +31,17 @@ import {
 } from "./opened_backup.ts";
 import { withProgress } from "../common/progress.ts";
 import { bytesText, durationText } from "../../world/units.ts";
+import { valueOf } from "../../server/common/mod.ts";
+import { CLUSTER_SETTINGS, clusterSettingsOf } from "../../server/metadata/mod.ts";
 
 /**
  * By default, backups up to this size are downloaded completely. The download takes only minutes,
  * and the restored node then doesn't depend on the bucket.
  */
 const FULL_DOWNLOAD_BYTES_MAX = 16e9;
+/** The longest wait for another restore point, and the time between looks, in milliseconds. */
+const WAIT_MS_MAX = 180_000;
+const POLL_MS = 3000;
 
 /** Runs the restore and returns the exit code. @throws {FailureError | RestoreError | DiskError} */
 export async function restoreIntoDirectory(
@@ -49,7 +57,9 @@ export async function restoreIntoDirectory(
     try {
       await requireEmpty(disk);
       output.out([restorePointLine(fullPlan), ...warningsOf(fullPlan)].join(""));
-      const plan = await planDownload(fullPlan, { dataDir, disk, download: flags.download });
+      if (needsLock(fullPlan)) output.out(`NOTE Users were added only later. ${LOCK_TEXT}\n`);
+      const { download } = flags;
+      const plan = await planDownload(fullPlan, { dataDir, disk, download, output });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
       const { holes, pausedMirrors } = await withProgress(
         { output, totalBytes: plan.bytes },
@@ -76,6 +86,7 @@ export async function restoreIntoDirectory(
         "--node-id": nodeId,
         "--data-dir": dataDir,
         "--bucket": bucket,
+        ...plan.logins.hadPassword && { "--cluster-password-file": "FILE" },
       }]);
       output.out(
         `${losses.join("")}${outcome} in ${durationText(performance.now() - startMs)}. ` +
@@ -100,19 +111,50 @@ export async function restoreIntoDirectory(
  */
 export async function planDownload(
   fullPlan: RestorePlan,
-  { dataDir, disk, download }: {
+  { dataDir, disk, download, output }: {
     dataDir: string;
     disk: RealDisk;
     download?: RestoreFlags["download"];
+    output: Pick<Output, "error">;
   },
 ): Promise<RestorePlan> {
   const availableBytes = await freeSpaceOf(dataDir, disk);
   const isSmallBackup = fullPlan.bytes <= Math.min(availableBytes, FULL_DOWNLOAD_BYTES_MAX) &&
     isUnfoldable(fullPlan);
-  const downloadsAll = download === undefined ? isSmallBackup : download === "all";
+  const isLive = download === undefined && !isSmallBackup && await isStillWritten(fullPlan, output);
+  if (isLive && (fullPlan.bytes > availableBytes || !isUnfoldable(fullPlan))) {
+    throw new FailureError(
+      "The old cluster still writes to this backup and deletes from it, and the backup is too large to download. " +
+        "Stop that cluster. For a trial that may lose old segments, pass --download needed to walrus restore.",
+    );
+  }
+  const downloadsAll = download === undefined ? isSmallBackup || isLive : download === "all";
   const plan = downloadsAll ? fullPlan : await planInPlace(fullPlan);
   requireFreeSpace(plan, { dataDir, availableBytes });
   return plan;
+}
+
+/**
+ * Whether the old cluster adds a restore point. If its latest one is recent, this waits until the
+ * next one is overdue. An idle cluster adds none, but it also replaces no objects.
+ */
+async function isStillWritten(
+  { backup, state }: RestorePlan,
+  output: Pick<Output, "error">,
+): Promise<boolean> {
+  const latestMs = backup.restorePoints.at(-1)!.timeMs;
+  const intervalMs = valueOf(CLUSTER_SETTINGS.backupIntervalMs, clusterSettingsOf(state));
+  const overdueMs = Math.min(latestMs, Date.now()) + 2 * intervalMs + POLL_MS;
+  const endMs = Math.min(overdueMs, Date.now() + WAIT_MS_MAX);
+  if (endMs > Date.now()) {
+    const time = durationText(endMs - Date.now());
+    output.error(`Waiting up to ${time}, to see whether the old cluster still writes its backup\n`);
+  }
+  for (;; await sleep(new RealClock(), POLL_MS)) {
+    const isNewer = (await listBackups(backup.store))
+      .some(({ clusterId, timeMs }) => clusterId === backup.clusterId && timeMs > latestMs);
+    if (isNewer || Date.now() >= endMs) return isNewer;
+  }
 }
 
 /** Returns the space available for the restore, including the files of an interrupted restore. */

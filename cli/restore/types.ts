@@ -21,6 +21,7 @@ export interface RestoreFlags extends BackupFlags, AccessFlags {
   nodeId: number;
   fromDir?: string[];
   yes?: boolean;
+  allowAnonymous?: boolean;
   dryRun?: boolean;
   json?: boolean;
   download?: "all" | "needed";

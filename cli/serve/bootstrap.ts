@@ -42,32 +42,32 @@ interface BootstrapDeps {
   worker: WorkerSource;
 }
 
-/**
- * Restores the selected backup. If none is selected, the bucket must have none.
- * @throws {FailureError | RestoreError}
- */
-export async function checkOrRestoreBackup(
-  { bootstrap, bucket, config: { nodeId }, dataDir }: ServePlan & { dataDir: string },
+/** @throws {FailureError} if the bucket has a backup, or can't be read. */
+export async function requireNoBackup(objectStore: ReadOnlyStore): Promise<void> {
+  const backups = await mustListBackups(objectStore);
+  if (backups.length === 0) return;
+  const choices = backups.slice(0, LISTED_BACKUPS_MAX)
+    .map(({ clusterId, timeMs }) => `${clusterId} as of ${isoText(timeMs)}`).join(", and of ");
+  throw new FailureError(
+    `No node has data, but ${objectStore.url} has a backup of cluster ${choices}. ` +
+      "Check the volumes, or restore it with --bootstrap restore=<cluster> (Helm: restore.cluster). " +
+      "For an empty cluster, use another prefix in the bucket, or pass --bootstrap empty once.",
+  );
+}
+
+/** Restores the selected backup. @throws {FailureError | RestoreError} */
+export async function restoreBackup(
+  plan: Omit<ServePlan, "bootstrap"> & { bootstrap: BootstrapRestore; dataDir: string },
   { disk, hasCluster, logger, objectStore, worker }: BootstrapDeps,
 ): Promise<void> {
+  const { bootstrap, config: { nodeId }, dataDir } = plan;
   const backups = await mustListBackups(objectStore);
-  const { url } = bucket!;
-  if (typeof bootstrap === "string") {
-    if (backups.length === 0) return;
-    const choices = backups.slice(0, LISTED_BACKUPS_MAX).map(({ clusterId, timeMs }) =>
-      `${clusterId} as of ${isoText(timeMs)}`
-    );
-    throw new FailureError(
-      `No node has data, but ${url} has a backup of cluster ${choices.join(", and of ")}. ` +
-        "Check the volumes, or restore it with --bootstrap restore=<cluster> (Helm: restore.cluster). " +
-        "For an empty cluster, use another prefix in the bucket.",
-    );
-  }
+  const { url } = plan.bucket!;
   const output = { isTerminal: false, error: (text: string) => logger.log("info", text.trim()) };
   await withPlan({ ...bootstrap, bucket: url }, { output, worker }, async (fullPlan) => {
     requireNewest(fullPlan, { ...bootstrap, newest: backups[0]?.clusterId });
     logger.log("info", "restoring a backup", { from: restorePointLine(fullPlan).trim() });
-    const plan = await planDownload(fullPlan, { dataDir, disk });
+    const plan = await planDownload(fullPlan, { dataDir, disk, output });
     const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
     const options = {
       nodeId,

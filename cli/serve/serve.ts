@@ -14,7 +14,7 @@ import {
   Passwords,
   startNode,
 } from "../../server/mod.ts";
-import { readIdentity } from "../../server/cluster/membership/identity.ts";
+import { type Identity, readIdentity } from "../../server/cluster/membership/identity.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import type { BackgroundJob } from "../../server/common/mod.ts";
 import { DiskError, formatAddress, isLoopback, type Logger } from "../../world/mod.ts";
@@ -51,6 +51,7 @@ import {
   readPasswords,
   readPem,
   systemReason,
+  UsageError,
   writeOwnerToken,
 } from "../common/mod.ts";
 import {
@@ -154,7 +155,7 @@ async function serveFrom(
     signals: ProcessSignals;
   },
 ): Promise<number> {
-  const { dataDir, traceDirectory, passwordFile } = plan;
+  const { bootstrap, dataDir, traceDirectory, passwordFile } = plan;
   const tlsChanges = await FileChanges.of(Object.values(plan.tls ?? {}));
   const passwordChanges = await FileChanges.of([passwordFile]);
   const tls = plan.tls && readTls(plan.tls, logger);
@@ -209,11 +210,14 @@ async function serveFrom(
     startCleaner: () => startCleanerThread(worker),
     ...(objectStore &&
       { objectStore, buildObject: objectStore.buildObject, sha256: sha256InBackground }),
-    ...(plan.bootstrap !== "empty" && {
+    ...(objectStore && bootstrap === "guarded" && {
+      requireNoBackup: async () => (await import("./bootstrap.ts")).requireNoBackup(objectStore),
+    }),
+    ...(objectStore && typeof bootstrap === "object" && {
       beforeBootstrap: async (hasCluster) => {
-        if (objectStore === null) return;
-        const { checkOrRestoreBackup } = await import("./bootstrap.ts");
-        await checkOrRestoreBackup(plan, { disk, hasCluster, logger, objectStore, worker });
+        const { restoreBackup } = await import("./bootstrap.ts");
+        const deps = { disk, hasCluster, logger, objectStore, worker };
+        await restoreBackup({ ...plan, bootstrap }, deps);
       },
     }),
     volume: () => volumeOf(dataDir),
@@ -249,6 +253,7 @@ async function serveFrom(
     // UP4. Refuse the directory of a newer release before its owner token is replaced.
     const identity = await readIdentity(disk);
     const nodeId = chooseNodeId(plan, identity);
+    if (plan.needsLogin) requireLogin(plan, identity);
     plan = { ...plan, config: { ...plan.config, nodeId } };
     logger.log("info", `Walrus ${VERSION}`, { node: nodeId, dataDir: resolve(dataDir) });
     if (traceDirectory !== null) world.segmentEvents = openTraceFile(traceDirectory, nodeId);
@@ -309,6 +314,19 @@ async function serveFrom(
     await disk.close();
     reactor?.close();
   }
+}
+
+/** @throws {UsageError} if any client would have full access. */
+function requireLogin({ config, passwordFile }: ServePlan, identity: Identity | null): void {
+  const { clientCertificates, issuers = [], joinToken } = config;
+  const hasUsers = identity?.clusterId ? identity.hadUsers : joinToken !== undefined;
+  // The node itself explains a missing password.
+  const hasPassword = passwordFile !== null || (identity?.hadPassword && !config.removesPassword);
+  if (hasUsers || hasPassword || clientCertificates || issuers.length > 0) return;
+  throw new UsageError(
+    "In a container, the node listens on all addresses, but it has no login: pass --cluster-password-file <path>. " +
+      "To give every client full access, pass --client-host 0.0.0.0, or --dev for temporary data.",
+  );
 }
 
 /**

@@ -52,6 +52,7 @@ import { VERSION } from "../common/version.ts";
 import { withSortedPolicies } from "../../server/metadata/mod.ts";
 import { clientCertificatesOf, issuersOf, LOGIN_SETTINGS } from "./login_options.ts";
 import { REGISTRY_SETTINGS, registryOf } from "./schema_registry.ts";
+import { IMAGE_VOLUME_VARIABLE } from "../common/default_data_dir.ts";
 
 const NODE_ID_DEFAULT = 1;
 const LOOPBACK = "127.0.0.1";
@@ -78,6 +79,8 @@ export interface ServeFlags {
   raftAdvertiseHost?: string;
   clientPort: number;
   clientHost: string;
+  /** Whether `clientHost` is the default of the container image. */
+  isImageHost?: boolean;
   clientAdvertiseHost?: string;
   clientAdvertisePort?: number;
   clientListener?: OtherListener[];
@@ -92,6 +95,7 @@ export interface ServeFlags {
   tlsKey?: string;
   tlsCa?: string;
   clusterPasswordFile?: string;
+  removeClusterPassword?: boolean;
   join?: Address[];
   joinToken?: string;
   logFile?: string;
@@ -123,6 +127,8 @@ export interface ServePlan {
   /** `null` disables backups. `bytesPerSecond` is the upload rate limit. */
   bucket: { url: string; bytesPerSecond: number } | null;
   bootstrap: BootstrapMode;
+  /** Whether the node listens on all addresses by the image's default, and not by a flag. */
+  needsLogin: boolean;
   /** Proxies that are trusted to report client addresses, or `null` if there are none. */
   proxies: TrustedProxies | null;
   /** `null` disables TLS. */
@@ -179,12 +185,16 @@ export function makeServeCommand(): Command {
   command.optionsGroup("Cluster:")
     .option("--join-token <token>", "token for joining a cluster with users", joinToken)
     .option("--cluster-password-file <path>", "cluster passwords, one per line")
+    .addOption(
+      new Option("--remove-cluster-password", "start without the password that the node had")
+        .conflicts("clusterPasswordFile"),
+    )
     .option("--raft-port <port>", "port for other nodes", port, RAFT_PORT_DEFAULT)
     .option("--raft-host <host>", "listen address for nodes", host, LOOPBACK)
     .option("--raft-advertise-host <host>", "host advertised to other nodes", host)
     .option("--zone <name>", "rack or zone, for replica placement", domainName)
     .option("--machine <name>", "host, for placement (default: the host name)", domainName)
-    .option("--bootstrap <mode>", "empty (default), guarded or restore=<cluster>", bootstrapMode);
+    .option("--bootstrap <mode>", "guarded (default), empty or restore=<cluster>", bootstrapMode);
   command.optionsGroup("Client network:")
     .option("--client-advertise-host <host>", "host advertised to clients", host)
     .option("--client-advertise-port <port>", "port advertised to clients", port)
@@ -222,6 +232,7 @@ export function makeServeCommand(): Command {
   }
   return command
     .hook("preAction", maybeUseFreeRaftPort)
+    .hook("preAction", maybeUseImageHost)
     .addHelpText(
       "after",
       `
@@ -255,6 +266,13 @@ function maybeUseFreeRaftPort(command: Command): void {
   if (dev && command.getOptionValueSource("raftPort") === "default") {
     command.setOptionValue("raftPort", 0);
   }
+}
+
+/** A published port can't reach a listener on a container's loopback address. */
+function maybeUseImageHost(command: Command): void {
+  const isDefault = command.getOptionValueSource("clientHost") === "default";
+  if (!isDefault || !Deno.env.get(IMAGE_VOLUME_VARIABLE)) return;
+  command.setOptionValue("clientHost", "0.0.0.0").setOptionValue("isImageHost", true);
 }
 
 function optionOf(setting: Setting): Option {
@@ -400,6 +418,7 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
       isAutoCreateForText: isDev,
       ...otherNodes(flags, raftAdvertiseHost),
       ...(flags.joinToken !== undefined && { joinToken: flags.joinToken }),
+      ...(flags.removeClusterPassword && { removesPassword: true }),
       bootstrapWaitMs: bootstrapWaitMs(flags, raftAdvertiseHost),
       ...(!hasEntryLimit && { maxTextSegmentEntries: TEXT_SEGMENT_ENTRIES_DEFAULT }),
       maxSegmentBytes: SEGMENT_BYTES_DEFAULT,
@@ -415,7 +434,9 @@ export function planServe(flags: ServeFlags, environment: Environment): ServePla
     bucket: flags.bucket === undefined
       ? null
       : { url: flags.bucket, bytesPerSecond: settings.backupBytesPerSecond },
-    bootstrap: flags.bootstrap ?? "empty",
+    // Each start with --dev is a new cluster.
+    bootstrap: flags.bootstrap ?? (isDev ? "empty" : "guarded"),
+    needsLogin: flags.isImageHost === true && !isDev,
     proxies: flags.trustedProxy ?? null,
     tls: tlsFiles(flags, valueOf(LOGIN_SETTINGS.clientCa, processValues)),
     passwordFile: flags.clusterPasswordFile || null,

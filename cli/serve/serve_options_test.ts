@@ -23,7 +23,8 @@ Deno.test("planServe() applies the documented defaults", () => {
     logFile: null,
     logFormat: "text",
     auditLog: null,
-    bootstrap: "empty",
+    bootstrap: "guarded",
+    needsLogin: false,
     bucket: null,
     traceDirectory: null,
   });
@@ -93,7 +94,8 @@ Deno.test("planServe() reads every flag and environment variable", () => {
     logFile: "/l",
     logFormat: "json",
     auditLog: "/u",
-    bootstrap: "empty",
+    bootstrap: "guarded",
+    needsLogin: false,
     bucket: null,
     traceDirectory: null,
   });

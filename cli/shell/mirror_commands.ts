@@ -46,6 +46,7 @@ interface StartFlags extends AllFlag, JsonFlag, NameFlag {
   exclude?: string;
   maxRate?: number;
   acls?: boolean;
+  allowAnonymous?: boolean;
   dryRun?: boolean;
 }
 
@@ -92,12 +93,14 @@ function startCommand(deps: ShellDeps): Command {
     )
     .option("--acls", "also follow the source's ACLs")
     .option("--no-acls", "stop following them")
+    .option("--allow-anonymous", "copy a secured source into a cluster without logins")
     .option("--dry-run", "only show what would be copied")
     .option("--all", "shorten no list")
     .option("--json", "print JSON")
     .clientAction(async (client, flags: StartFlags) => {
       const { all, dryRun = false, json, name } = flags;
-      const plan = await client.http<MirrorPlan>(`PUT /v1/mirrors/${name}?dryRun=${dryRun}`, {
+      const query = `dryRun=${dryRun}${flags.allowAnonymous ? "&allowAnonymous=true" : ""}`;
+      const plan = await client.http<MirrorPlan>(`PUT /v1/mirrors/${name}?${query}`, {
         bootstrap: flags.from,
         configFile: flags.config && resolve(flags.config),
         include: flags.topics,

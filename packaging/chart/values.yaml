@@ -137,6 +137,8 @@ external:
   nodePort: "3009{id}"
   annotations: {}
   loadBalancerSourceRanges: []
+  # Allows external access without TLS.
+  plaintext: false
 
 monitoring:
   # A PodMonitor for the Prometheus Operator.

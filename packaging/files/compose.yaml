@@ -1,17 +1,17 @@
 # A three-node cluster on one host. Clients on the host use 127.0.0.1:9091 to 127.0.0.1:9093. Clients in containers on
 # this network use walrus-1:8080 to walrus-3:8080.
 # Build or load the image as localhost/walrus (see docs/operating/install.md), then run:
-#   openssl rand -hex 32 > password
+#   mkdir -m 700 secrets && openssl rand -hex 32 > secrets/password
 #   docker compose up
-#   walrus cli --password-file password --addr 127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093
+#   walrus cli --password-file secrets/password --addr 127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093
 # The web console is at http://127.0.0.1:9091. Log in with this password and an empty user name.
 #
 # A node that has lost its volume keeps restarting until you run `walrus cli nodes remove <id>`.
 # It then joins as a new node.
 #
 # Kafka clients need a user with ACLs:
-#   walrus cli --password-file password --addr 127.0.0.1:9091 users add carol
-#   walrus cli --password-file password --addr 127.0.0.1:9091 grant carol alter cluster
+#   walrus cli --password-file secrets/password --addr 127.0.0.1:9091 users add carol
+#   walrus cli --password-file secrets/password --addr 127.0.0.1:9091 grant carol alter cluster
 #
 # Docker blocks io_uring by default, so the nodes fall back to slower file I/O. To allow io_uring, add this to each
 # service: security_opt: [seccomp=unconfined]
@@ -64,7 +64,7 @@ services:
     ulimits: { nofile: 65536 }
 
 secrets:
-  password: { file: password }
+  password: { file: secrets/password }
 
 volumes:
   walrus-1:

@@ -31,8 +31,12 @@ import {
   ANONYMOUS,
   type Change,
   EVERYONE,
+  freeSessionEndS,
+  isSessionEnded,
+  type MetadataState,
   passwordVersionOf,
   type ScramCredential,
+  type SessionId,
   type UserPassword,
   type UserTable,
 } from "../metadata/mod.ts";
@@ -63,6 +67,11 @@ export interface AccessControlDeps {
    */
   readonly broker: () => Broker;
   readonly users: () => UserTable;
+  /** The record of logouts (metadata/ended_secrets.ts). */
+  readonly sessions: {
+    readonly state: () => MetadataState;
+    readonly end: (session: SessionId) => Promise<void>;
+  };
   /** Returns the ACLs of unauthenticated clients. */
   readonly publicAcls: () => readonly AclBinding[];
   /** Whether the cluster has users or external logins, as far as this node knows. */
@@ -103,6 +112,10 @@ export interface AccessControlDeps {
   readonly random: Random;
 }
 
+type VerifiedSession =
+  & SessionId
+  & ({ credential: ScramCredential } | { identity: ExternalIdentity });
+
 interface Owner {
   readonly caller: OwnerCaller;
   readonly passwords: Passwords;
@@ -115,7 +128,7 @@ interface Owner {
 export class AccessControl {
   readonly #deps: AccessControlDeps;
   readonly #owners: readonly Owner[];
-  readonly tokens: SessionTokens;
+  readonly #tokens: SessionTokens;
   readonly #anonymous: AnonymousCaller;
   /** Authenticated users, by the stored key of their credential and their name. */
   readonly #callers: Map<string, UserCaller> = new Map();
@@ -132,7 +145,7 @@ export class AccessControl {
       { caller: new OwnerCaller(CLUSTER_OWNER), passwords },
       { caller: new OwnerCaller(LOCAL_OWNER), passwords: local },
     ];
-    this.tokens = new SessionTokens({
+    this.#tokens = new SessionTokens({
       credentialsOf: (name) => this.#credentialsOf(name),
       secret: () => users().secret,
     });
@@ -295,19 +308,42 @@ export class AccessControl {
     );
   }
 
+  /** Issues a session token. @throws {UnauthenticatedError} if the password doesn't match. */
+  issueToken(
+    name: string,
+    { endMs, password }: { endMs: number; password: Uint8Array },
+  ): Promise<string> {
+    const wanted = { name, endS: Math.floor(endMs / 1000) };
+    const endS = freeSessionEndS(this.#deps.sessions.state(), wanted);
+    return this.#tokens.issue(name, { endS, password });
+  }
+
   /**
    * Returns the caller of a session token, or `null` if the token is invalid.
    * @throws {UnavailableError}
    */
   async callerWithToken(token: string, nowMs: number): Promise<BrokerCaller | null> {
-    const found = await this.tokens.verify(token, nowMs);
-    if (found === null) {
-      const identity = await this.#deps.verifier?.()?.signOn?.resume(token);
-      if (!identity) return null;
-      this.#requireExternalLogins();
-      return this.externalCaller(identity);
+    const session = await this.#sessionOf(token, nowMs);
+    if (session === null || isSessionEnded(this.#deps.sessions.state(), session)) return null;
+    if ("credential" in session) {
+      const { credential, name } = session;
+      return this.#ownerNamed(name)?.caller ?? this.callerOf(name, credential);
     }
-    return this.#ownerNamed(found.name)?.caller ?? this.callerOf(found.name, found.credential);
+    this.#requireExternalLogins();
+    return this.externalCaller(session.identity);
+  }
+
+  /** Invalidates a session token on all nodes. @throws {UnavailableError} */
+  async endSession(token: string, nowMs: number): Promise<void> {
+    const session = await this.#sessionOf(token, nowMs);
+    if (session !== null) await this.#deps.sessions.end(session);
+  }
+
+  async #sessionOf(token: string, nowMs: number): Promise<VerifiedSession | null> {
+    const found = await this.#tokens.verify(token, nowMs);
+    if (found !== null) return found;
+    const identity = await this.#deps.verifier?.()?.signOn?.resume(token);
+    return identity ? { identity, name: identity.name, endS: identity.endMs / 1000 } : null;
   }
 
   async #credentialsOf(name: string): Promise<readonly ScramCredential[]> {

@@ -63,6 +63,7 @@ class World {
     this.control = new AccessControl({
       broker: () => this.broker,
       users: () => this.state.users,
+      sessions: { state: () => this.state, end: () => assert.fail("no logout") },
       publicAcls: () => publicAclsOf(this.state),
       hasLogins: () => hasLogins(this.state),
       clock: new SimClock(),

@@ -135,7 +135,8 @@ function auditedMirrors(mirrors: Mirrors, audit: Audit): Mirrors {
   return {
     ...mirrors,
     plan: (spec) => audit(() => mirrors.plan(spec), ["plan mirror", spec.name, textOf(spec)]),
-    start: (spec) => audit(() => mirrors.start(spec), ["start mirror", spec.name, textOf(spec)]),
+    start: (spec, options) =>
+      audit(() => mirrors.start(spec, options), ["start mirror", spec.name, textOf(spec)]),
     pause: (name) => audit(() => mirrors.pause(name), ["pause mirror", name]),
     resume: (name) => audit(() => mirrors.resume(name), ["resume mirror", name]),
     skip: (name, topics) =>

@@ -243,14 +243,17 @@ export function authorizedMirrors({ cluster }: Authorizer): Mirrors {
 }
 
 /** Only superusers can list and change users. */
-export function authorizedUsers({ cluster, superuser }: Authorizer): UserApi {
+export function authorizedUsers({ caller, cluster, superuser }: Authorizer): UserApi {
+  // The cluster password and the owner token need no ACL, so they can undo such a change.
+  const options = () => ({ keepsSuperuser: caller.grantee !== null });
   return {
     list: async () => await cluster("alter").users.list(),
     put: async (...args) => await superuser().users.put(...args),
     rotatePassword: async (...args) => await superuser().users.rotatePassword(...args),
-    removeCredential: async (...args) => await superuser().users.removeCredential(...args),
-    remove: async (name) => await superuser().users.remove(name),
-    alterAcls: async (...args) => await superuser().users.alterAcls(...args),
+    removeCredential: async (name, mechanism) =>
+      await superuser().users.removeCredential(name, mechanism, options()),
+    remove: async (name) => await superuser().users.remove(name, options()),
+    alterAcls: async (name, change) => await superuser().users.alterAcls(name, change, options()),
   };
 }
 

@@ -230,7 +230,7 @@ export class ClientAccess {
     if (this.identity !== null) {
       throw new UnauthenticatedError("a token gets no cookie: send it as Authorization: Bearer");
     }
-    return this.#deps.control.tokens.issue(this.#caller.name, { endMs, password });
+    return this.#deps.control.issueToken(this.#caller.name, { endMs, password });
   }
 
   /**
@@ -241,6 +241,11 @@ export class ClientAccess {
   async resume(token: string, nowMs: number): Promise<void> {
     const caller = this.#unlessRemoteOwner(await this.#deps.control.callerWithToken(token, nowMs));
     if (caller !== null) this.#setCaller(caller);
+  }
+
+  /** Invalidates a session token on all nodes. @throws {UnavailableError} */
+  endSession(token: string, nowMs: number): Promise<void> {
+    return this.#deps.control.endSession(token, nowMs);
   }
 
   /**

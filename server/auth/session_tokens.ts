@@ -5,7 +5,8 @@
  * A token is `EXPIRY.NAME.PROOF`: the expiry in Unix seconds, the username, and a SCRAM client
  * proof (scram.ts) over the first two fields. Name and proof are in Base64url. As a result:
  *
- * - Changing the password or deleting the user invalidates the token on all nodes.
+ * - Changing the password or deleting the user invalidates the token on all nodes. A logout does
+ *   that through metadata/ended_secrets.ts.
  * - A token cannot be forged from data that nodes store, such as a stolen backup.
  * - The holder cannot change the expiry or the name. It also cannot brute-force the password
  *   offline, because the signed message includes a cluster-wide secret.
@@ -14,7 +15,7 @@
  */
 
 import { UnauthenticatedError } from "../common/mod.ts";
-import type { ScramCredential } from "../metadata/mod.ts";
+import type { ScramCredential, SessionId } from "../metadata/mod.ts";
 import { clientKeyOf, isProof, proofOf } from "./scram.ts";
 
 const BASE64_URL = { alphabet: "base64url", omitPadding: true } as const;
@@ -38,10 +39,10 @@ export class SessionTokens {
   /** Issues a token. @throws {UnauthenticatedError} if the password doesn't match. */
   async issue(
     name: string,
-    { endMs, password }: { endMs: number; password: Uint8Array },
+    { endS, password }: { endS: number; password: Uint8Array },
   ): Promise<string> {
     const encodedName = new TextEncoder().encode(name).toBase64(BASE64_URL);
-    const payload = `${Math.floor(endMs / 1000)}.${encodedName}`;
+    const payload = `${endS}.${encodedName}`;
     for (const credential of await this.#deps.credentialsOf(name)) {
       const clientKey = await clientKeyOf(credential, password);
       const proof = proofOf(credential, clientKey, this.#messageToSign(payload));
@@ -58,7 +59,7 @@ export class SessionTokens {
   async verify(
     token: string,
     nowMs: number,
-  ): Promise<{ name: string; credential: ScramCredential } | null> {
+  ): Promise<SessionId & { credential: ScramCredential } | null> {
     const [, end, encodedName, encodedProof] = TOKEN.exec(token) ?? [];
     if (encodedProof === undefined || Number(end) * 1000 <= nowMs) return null;
     const name = new TextDecoder().decode(bytesOf(encodedName!));
@@ -66,7 +67,7 @@ export class SessionTokens {
     const message = this.#messageToSign(`${end}.${encodedName}`);
     const credentials = await this.#deps.credentialsOf(name);
     const credential = credentials.find((each) => isProof(each, proof, message));
-    return credential === undefined ? null : { name, credential };
+    return credential === undefined ? null : { name, endS: Number(end), credential };
   }
 
   /**

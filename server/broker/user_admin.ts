@@ -10,25 +10,30 @@ import {
   aclsText,
   InvalidSettingError,
   isSaslText,
+  isSuperuserAcl,
   isUserName,
   newScramKeys,
   NO_QUOTA,
   type Quota,
   RejectedError,
+  SCRAM_SALT_BYTES,
   scramKeys,
   type ScramMechanism,
   type UserReport,
 } from "../common/mod.ts";
 import {
   aclKeyOf,
+  ANONYMOUS,
   basicAclsOf,
   type CommandOf,
+  EVERYONE,
   type Metadata,
   newUserSecret,
   requireLocalAcls,
   type ScramCredential,
   type UserCommand,
   type UserInfo,
+  withoutAcls,
 } from "../metadata/mod.ts";
 
 /**
@@ -52,7 +57,7 @@ export interface UserChange {
   readonly password?: string;
   /**
    * SCRAM credentials that the client derived, instead of a password. Those of other mechanisms
-   * remain.
+   * remain, unless a node has derived them from the password that is replaced.
    */
   readonly credentials?: readonly ScramCredential[];
   readonly quota?: Quota;
@@ -64,6 +69,12 @@ export interface AclChange {
   readonly remove?: readonly AclBinding[];
   /** Removes only the listed ACLs, as Kafka does, even if `all` still allows their operations. */
   readonly isExact?: boolean;
+}
+
+/** Options of the calls that take rights away. */
+export interface RemovalOptions {
+  /** Rejects a change that would leave no superuser. Default: false. */
+  readonly keepsSuperuser?: boolean;
 }
 
 /** Dependencies of {@link UserAdmin}. */
@@ -97,19 +108,20 @@ export interface UserApi {
    * Removes one credential, and keeps the user and its ACLs.
    * @throws {RejectedError} if there is no such credential.
    */
-  removeCredential(name: string, mechanism: ScramMechanism): Promise<void>;
+  removeCredential(
+    name: string,
+    mechanism: ScramMechanism,
+    options?: RemovalOptions,
+  ): Promise<void>;
   /**
    * Removes a user and its ACLs.
    * @throws {RejectedError} for the last user, as that would disable authentication.
    */
-  remove(name: string): Promise<void>;
+  remove(name: string, options?: RemovalOptions): Promise<void>;
   /**
    * Adds and removes ACLs of a principal: `*`, `anonymous`, or a user, which need not exist yet.
    */
-  alterAcls(
-    name: string,
-    change: AclChange,
-  ): Promise<UserReport>;
+  alterAcls(name: string, change: AclChange, options?: RemovalOptions): Promise<UserReport>;
 }
 
 /** Validates and proposes changes to users and ACLs. The broker exposes it as `users`. */
@@ -160,7 +172,8 @@ export class UserAdmin implements UserApi {
       const merge = (current: readonly ScramCredential[]) => [
         ...credentials,
         ...current.filter((each) =>
-          !credentials.some(({ mechanism }) => mechanism === each.mechanism)
+          !credentials.some(({ mechanism }) => mechanism === each.mechanism) &&
+          !isOnePassword(current)
         ),
       ];
       await this.#updateCredentials(name, { update: merge, quota: quota ?? null });
@@ -192,9 +205,14 @@ export class UserAdmin implements UserApi {
     return this.#reportOf(name);
   }
 
-  async removeCredential(name: string, mechanism: ScramMechanism): Promise<void> {
+  async removeCredential(
+    name: string,
+    mechanism: ScramMechanism,
+    { keepsSuperuser }: RemovalOptions = {},
+  ): Promise<void> {
     const update = (current: readonly ScramCredential[]) => {
       const left = current.filter((credential) => credential.mechanism !== mechanism);
+      if (keepsSuperuser && left.length === 0) this.#requireOtherSuperuser(name);
       if (left.length < current.length) return left;
       throw new RejectedError(`user ${name} has no credential for ${mechanism}`);
     };
@@ -229,8 +247,9 @@ export class UserAdmin implements UserApi {
     }
   }
 
-  async remove(name: string): Promise<void> {
+  async remove(name: string, { keepsSuperuser }: RemovalOptions = {}): Promise<void> {
     await this.#deps.metadata.refresh();
+    if (keepsSuperuser) this.#requireOtherSuperuser(name);
     const { byName, acls, quotas } = this.#deps.metadata.state.users;
     const didExist = byName.has(name);
     // A principal can have ACLs without being a user, for example after a typo.
@@ -246,14 +265,35 @@ export class UserAdmin implements UserApi {
   async alterAcls(
     name: string,
     change: AclChange,
+    { keepsSuperuser }: RemovalOptions = {},
   ): Promise<UserReport> {
     const { metadata } = this.#deps;
     if (change.remove?.length || metadata.state.mirrors.size > 0) await metadata.refresh();
     const { add = [] } = change;
     const remove = this.#revokedBy(name, change);
     requireLocalAcls(metadata.state, { user: name, add, remove });
+    if (keepsSuperuser && remove.some(isSuperuserAcl)) {
+      const left = [...withoutAcls(metadata.state.users.acls.get(name), remove), ...add];
+      if (!left.some(isSuperuserAcl)) this.#requireOtherSuperuser(name);
+    }
     await metadata.propose({ kind: "alterAcls", user: name, add, remove });
     return this.#reportOf(name);
+  }
+
+  /** @throws {RejectedError} if the principal is the only superuser that a client can be. */
+  #requireOtherSuperuser(name: string): void {
+    const { acls, hasExternalLogins } = this.#deps.metadata.state.users;
+    // A name without a password may be that of a client certificate.
+    const canLogIn = (each: string) =>
+      hasExternalLogins || each === ANONYMOUS || each === EVERYONE ||
+      Boolean(this.#user(each)?.credentials.length);
+    const superusers = acls.entries()
+      .filter(([each, own]) => own.some(isSuperuserAcl) && canLogIn(each)).take(2).toArray();
+    if (superusers.length !== 1 || superusers[0]![0] !== name) return;
+    throw new RejectedError(
+      `${name} is the last superuser: first grant alter on the cluster to another user, ` +
+        "or make this change with the cluster password or walrus cli --data-dir <path>",
+    );
   }
 
   /**
@@ -351,6 +391,15 @@ function validateCredential({ iterations, salt }: ScramCredential): void {
     const text = `invalid iteration count ${iterations}: expected 1 to ${ITERATIONS_MAX}`;
     throw new InvalidSettingError(text);
   }
+}
+
+/**
+ * Whether the credentials are those that `newScramKeys()` derives from one password. Kafka's tools
+ * choose longer salts.
+ */
+function isOnePassword(credentials: readonly ScramCredential[]): boolean {
+  return credentials.length > 1 &&
+    credentials.every(({ salt }) => salt.length === SCRAM_SALT_BYTES);
 }
 
 /** Whether the user has exactly these keys. */

@@ -81,3 +81,33 @@ Deno.test("UserAdmin.alterAcls() never leaves a revoked operation in a finalized
   assert.deepEqual(exact.acls, [{ ...READ_LOGS, operation: "all" }]);
   assert.deepEqual((await users.alterAcls("bob", { remove: six })).acls, []);
 });
+
+Deno.test("A reset of one SCRAM mechanism ends the password of users add for the other", async () => {
+  const { users } = memoryUsers(() => ({}));
+  const keys = { iterations: 4096, salt: new Uint8Array(26), storedKey: new Uint8Array(32) };
+  const reset = async (mechanism: "SCRAM-SHA-256" | "SCRAM-SHA-512") => {
+    const credentials = [{ mechanism, ...keys, serverKey: keys.storedKey }];
+    return (await users.put("alice", { credentials })).credentials.map((each) => each.mechanism);
+  };
+  await users.put("alice", { password: "leaked" });
+  assert.deepEqual(await reset("SCRAM-SHA-512"), ["SCRAM-SHA-512"]);
+  assert.deepEqual(await reset("SCRAM-SHA-256"), ["SCRAM-SHA-256", "SCRAM-SHA-512"]);
+  assert.deepEqual(await reset("SCRAM-SHA-512"), ["SCRAM-SHA-512", "SCRAM-SHA-256"]);
+});
+
+Deno.test("The last superuser can't remove or demote itself", async () => {
+  const { control, users } = memoryUsers(() => ({ users }));
+  const superuser = [{ ...READ_LOGS, operation: "alter", resource: "cluster", name: "" } as const];
+  for (const name of ["carol", "dave"]) await users.put(name, { password: "secret" });
+  for (const name of ["carol", "no-such-user"]) await users.alterAcls(name, { add: superuser });
+  await users.removeCredential("carol", "SCRAM-SHA-512");
+  const access = control.open({ remote: "127.0.0.1:1" });
+  await access.logIn("carol", new TextEncoder().encode("secret"));
+  const own = access.broker().users;
+  const refusal = /carol is the last superuser/;
+  await assert.rejects(own.remove("carol"), refusal);
+  await assert.rejects(own.removeCredential("carol", "SCRAM-SHA-256"), refusal);
+  await assert.rejects(own.alterAcls("carol", { remove: superuser, isExact: true }), refusal);
+  await own.alterAcls("dave", { add: superuser });
+  assert.deepEqual((await own.alterAcls("carol", { remove: superuser })).acls, []);
+});

@@ -132,6 +132,8 @@ export interface NodeConfig
    * Default: none.
    */
   joinToken?: string;
+  /** Lets the node start without the cluster password that it had. Default: false. */
+  removesPassword?: boolean;
   /** Loads the web console's files on the first request for them. Default: no console. */
   loadConsole?: () => Promise<ConsoleFiles>;
   /**

@@ -28,6 +28,7 @@ Deno.test("The raft handler drops only durability claims from another disk with 
         nodeId,
         incarnation,
         nodeEpoch: "",
+        claim: { kind: 0, endS: 0 },
         isAuthenticated: true,
         version: PROTOCOL_VERSION,
       };

@@ -32,6 +32,8 @@ import type { Retention } from "./command.ts";
 
 /** Minimum `segment.bytes`. Each segment costs a metadata entry and a segment roll. */
 export const SEGMENT_BYTES_MIN = 1024 * 1024;
+/** S3 copies objects of at most 5 GiB, and a segment's object also has frames and an index. */
+const SEGMENT_BYTES_MAX = 4 * 1024 ** 3;
 /** Default `segment.bytes` of a topic that is not compacted. */
 export const SEGMENT_BYTES_DEFAULT = 1024 ** 3;
 /**
@@ -211,7 +213,7 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
   },
   segmentBytes: {
     name: "segment.bytes",
-    type: byteCount(SEGMENT_BYTES_MIN),
+    type: byteCount(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
     description:
       "Size at which a segment is sealed. Default: 1 GiB, or 32 MiB for a compacted topic.",
     clusterDefault: "log.segment.bytes",
@@ -443,8 +445,10 @@ export function retentionIn(settings: SettingValues): Retention {
  * `NodeConfig.maxSegmentBytes`.
  */
 export function segmentBytesOf(topic: Topic, nodeBytes: number): number {
-  return explicitValueOf(TOPIC_SETTINGS.segmentBytes, topic.settings) ??
+  const bytes = explicitValueOf(TOPIC_SETTINGS.segmentBytes, topic.settings) ??
     (isCompacted(topic) ? Math.min(nodeBytes, COMPACTED_SEGMENT_BYTES) : nodeBytes);
+  // Earlier releases stored larger values.
+  return Math.min(bytes, SEGMENT_BYTES_MAX);
 }
 
 /** @throws {InvalidSettingError} if the settings of one topic contradict each other. */

@@ -32,7 +32,7 @@ import type { Caller } from "./rpc_server.ts";
 /** The node that sent a request, as identified by its handshake. */
 export type RpcCaller = Pick<
   Caller,
-  "incarnation" | "isAuthenticated" | "nodeEpoch" | "nodeId" | "session" | "version"
+  "claim" | "incarnation" | "isAuthenticated" | "nodeEpoch" | "nodeId" | "session" | "version"
 >;
 
 /** Options of an RPC method. */

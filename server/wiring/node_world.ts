@@ -38,6 +38,8 @@ export interface NodeWorld extends World, BucketWorld {
    * start. It can call `hasCluster` to ask those nodes again.
    */
   beforeBootstrap?: (hasCluster: () => Promise<boolean>) => Promise<void>;
+  /** Called before the node creates an empty cluster. It throws to prevent that. */
+  requireNoBackup?: () => Promise<void>;
   /** Recognizes other names of a node in `--join`. By default, only its advertised name counts. */
   resolveHost?: ResolveHost;
   /** Temporary files for idle groups and transactional ids. By default they are in memory. */

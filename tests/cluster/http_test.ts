@@ -234,6 +234,15 @@ Deno.test("HTTP clients authenticate with Basic credentials or a session cookie"
       assert.equal(foreign.status, 403);
       const logout = await ask(port, session, { method: "DELETE", headers });
       assert.match(logout.headers.get("set-cookie")!, /^walrus-\d+=; .*Max-Age=0$/);
+      assert.equal((await ask(port, topics, { headers })).status, 401);
+      for (const other of others) {
+        const copy = { cookie: headers.cookie.replace(`-${port}=`, `-${other}=`) };
+        const isEnded = async () => (await ask(other, topics, { headers: copy })).status === 401;
+        await until("each node refuses a copy of the cookie", isEnded);
+      }
+      const again = await ask(port, session, { body: { name: "", password: "secret" } });
+      const cookie = again.headers.get("set-cookie")!.replace(/;.*/, "");
+      assert.equal((await ask(port, topics, { headers: { cookie } })).status, 200);
     }, { access: { password: "secret" } });
   });
 });

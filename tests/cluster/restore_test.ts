@@ -234,9 +234,10 @@ async function loseAndRestore(
     });
     const { startMs, timeMs } = await newest();
     assert.equal(await restoreFirstNode(running), timeMs);
-    const joinToken = await walrus(["join-token", "--data-dir", running.nodes[0]!.options.dataDir]);
-    for (const { options } of running.nodes) {
-      options.environment!["WALRUS_JOIN_TOKEN"] = joinToken.out.trim();
+    const [first, ...others] = running.nodes;
+    for (const { options } of others) {
+      const { out } = await walrus(["join-token", "--data-dir", first!.options.dataDir]);
+      options.environment = { ...options.environment, WALRUS_JOIN_TOKEN: out.trim() };
     }
     await running.restart();
     await using client = await connect(running);

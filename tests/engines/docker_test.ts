@@ -9,6 +9,7 @@ import { documented, Engine, hasHostDocker, whyNoSandbox } from "./engine.ts";
 /** Names the image, container, volume and Compose project. The engine may have other users. */
 const NAME = `walrus-test-${crypto.randomUUID().slice(0, 8)}`;
 const VOLUME = `-v ${NAME}:/var/lib/walrus`;
+const OPEN = "-e WALRUS_CLIENT_HOST=0.0.0.0";
 const PRELUDE = `
   export COMPOSE_PROJECT_NAME=${NAME} WALRUS_IMAGE=${NAME}
   inside() { docker exec ${NAME} walrus cli --wait 60s "$@"; }
@@ -54,11 +55,12 @@ const STEPS: Record<string, (scene: Scene) => Promise<void>> = {
   },
 
   async "the data outlasts the container, whatever the arguments"({ run }) {
-    await run(`docker run -d --name ${NAME} -e WALRUS_NODE_ID=2 ${VOLUME} ${NAME}
+    await run(`docker run -d --name ${NAME} -e WALRUS_NODE_ID=2 ${OPEN} ${VOLUME} ${NAME}
       inside topics create logs; inside put logs kept; docker rm -fv ${NAME}`);
     assert.equal(await run(`docker run --rm ${VOLUME} ${NAME} dump logs`), "kept");
     const refusals = {
-      [`${VOLUME} -e WALRUS_NODE_ID=1 ${NAME}`]: /use --node-id 2/,
+      [`${VOLUME} ${NAME}`]: /it has no login/,
+      [`${OPEN} ${VOLUME} -e WALRUS_NODE_ID=1 ${NAME}`]: /use --node-id 2/,
       [`-e WALRUS_DATA_DIR=/mnt ${NAME}`]: /uid 65532/,
       [`${NAME} serve --cluster-password-file /etc/shadow`]: /uid 65532/,
     };
@@ -71,7 +73,7 @@ const STEPS: Record<string, (scene: Scene) => Promise<void>> = {
       `${VOLUME} --user root ${NAME} serve --memory 1GiB`,
     ];
     for (const args of starts) {
-      await run(`docker run -d --name ${NAME} ${args}`);
+      await run(`docker run -d --name ${NAME} ${OPEN} ${args}`);
       assert.equal(await run("inside tail logs --from earliest --no-follow"), "kept", args);
       await run(`docker stop ${NAME}; docker rm -v ${NAME}`);
     }
@@ -88,7 +90,7 @@ const STEPS: Record<string, (scene: Scene) => Promise<void>> = {
   },
 
   async "the CLI reads 200 MB beside a node in 512 MiB"({ run }) {
-    await run(`docker run -d --name ${NAME} -m 512m -p 127.0.0.1:8080:8080 ${NAME}
+    await run(`docker run -d --name ${NAME} -m 512m ${OPEN} -p 127.0.0.1:8080:8080 ${NAME}
       inside topics create big --partitions 6
       openssl rand 150000000 | base64 -w 1000 | kcat -b 127.0.0.1:8080 -P -t big`);
     assert.equal(await run("inside tail big --from earliest --no-follow | wc -l"), "200000");
@@ -123,11 +125,11 @@ const STEPS: Record<string, (scene: Scene) => Promise<void>> = {
   },
 
   async "three nodes lose nothing in a kill and in new containers"({ engine, run }) {
-    const cli = "outside --password-file password --addr 127.0.0.1:9091";
+    const cli = "outside --password-file secrets/password --addr 127.0.0.1:9091";
     await run(`
       sed "s,localhost/walrus,${NAME},; s/nofile: 65536/nofile: $(ulimit -Hn)/" \\
         "${ROOT}packaging/files/compose.yaml" >compose.yaml
-      openssl rand -hex 32 >password
+      mkdir -m 700 secrets; openssl rand -hex 32 >secrets/password
       docker compose up --wait
       echo password-of-carol | ${cli} users add carol
       ${cli} grant carol alter cluster

@@ -99,6 +99,7 @@ Deno.test("The chart rejects invalid values, and names them", () =>
       ]),
       [{ tls: { existingSecret: "a", issuerRef: { name: "b" } } }, /choose one/],
       [{ external: { host: "example.com" } }, /include \{id\}/],
+      [{ external: { host: "{id}.example.com" } }, /without TLS/],
       [
         { auth: { enabled: false }, external: { host: "{id}.example.com" } },
         /auth.enabled is false/,
@@ -278,7 +279,7 @@ Deno.test("An API server accepts the chart under the restricted pod security lev
     );
     await t.step("node ports", async () => {
       await install("ports", {
-        values: { ...MINIMAL, external: { type: "NodePort", host: "a.test" } },
+        values: { ...MINIMAL, external: { type: "NodePort", host: "a.test", plaintext: true } },
       });
       assert.match(await kubectl("get service ports-walrus-external-2"), /9094:30092/);
       assert.match(

@@ -68,6 +68,9 @@ also after a stop or an uninstallation. */}}
 {{- if and .external.host (gt $replicas 1) (ne .external.type "NodePort") (not (contains "{id}" .external.host)) }}
 {{- fail (printf "external.host is %s for all pods: include {id}, as in kafka-{id}.example.com" .external.host) }}
 {{- end }}
+{{- if and .external.host (not (include "walrus.tlsSecret" $)) (not .external.plaintext) }}
+{{- fail "external.host would publish passwords and messages without TLS: set tls.issuerRef or tls.existingSecret, or external.plaintext=true on a private network" }}
+{{- end }}
 {{- if and .monitoring.podMonitor .auth.enabled (not .monitoring.existingSecret) }}
 {{- fail "monitoring.existingSecret is empty: name a Secret with the key `password`, with which Prometheus logs in" }}
 {{- end }}

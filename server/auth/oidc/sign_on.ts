@@ -35,7 +35,7 @@ import {
   UnauthenticatedError,
   UnavailableError,
 } from "../../common/mod.ts";
-import type { Metadata } from "../../metadata/mod.ts";
+import { freeSessionEndS, type Metadata } from "../../metadata/mod.ts";
 import type { IssuerKeys } from "./issuer_keys.ts";
 
 /** Time that a person has at the provider, in milliseconds. */
@@ -107,7 +107,7 @@ export class SignOn {
     for (const [name, value] of Object.entries(parameters)) url.searchParams.set(name, value);
     return {
       location: url.href,
-      flowToken: await this.#sign("flow", flow, FLOW_MS),
+      flowToken: await this.#sign("flow", flow, this.#secondIn(FLOW_MS)),
       state: flow.state,
     };
   }
@@ -129,14 +129,12 @@ export class SignOn {
     const { displayName, groups, missingGroupsClaim, name } = await this.#deps.verifyIdToken(
       await this.#exchange(query, { flow, network }),
     );
-    const { acls } = this.#deps.metadata.state.users;
+    const { state } = this.#deps.metadata;
+    const { acls } = state.users;
+    const endS = freeSessionEndS(state, { name, endS: this.#secondIn(this.#config.sessionMs) });
     for (const kept of [groups, groups.filter((group) => acls.has(group))]) {
       const person = { displayName, groups: kept, missingGroupsClaim, name };
-      const sessionToken = await this.#sign(
-        "session",
-        person,
-        this.#config.sessionMs,
-      );
+      const sessionToken = await this.#sign("session", person, endS);
       if (sessionToken.length <= SESSION_CHARS_MAX) {
         return { ...person, page: flow.page, sessionToken };
       }
@@ -232,8 +230,11 @@ export class SignOn {
     );
   }
 
-  async #sign(aud: string, claims: JWTPayload, lifetimeMs: number): Promise<string> {
-    const exp = Math.floor((this.#deps.clock.wallMs() + lifetimeMs) / 1000);
+  #secondIn(lifetimeMs: number): number {
+    return Math.floor((this.#deps.clock.wallMs() + lifetimeMs) / 1000);
+  }
+
+  async #sign(aud: string, claims: JWTPayload, exp: number): Promise<string> {
     const [key] = await this.#cookieKeys();
     return new SignJWT({ ...claims, aud, exp }).setProtectedHeader({ alg: "HS256" }).sign(
       key!.bytes,

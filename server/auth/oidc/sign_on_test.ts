@@ -70,7 +70,7 @@ function setUp(
     clusterSecret: () => identity.secret,
     passwords,
     keys: { provider },
-    metadata: { state: { users: { acls: new Map() } } },
+    metadata: { state: { nodeSettings: new Map(), users: { acls: new Map() } } },
     verifyIdToken: () => ({ name, groups }),
   };
   const config = { clientId: "console", scopes: "openid", consoleUrl: `${url}/`, sessionMs };

@@ -9,7 +9,8 @@
  * `EXPIRY.KEY`: the expiry time in Unix seconds, and its HMAC under the cluster secret, in
  * Base64url.
  *
- * Rotating the cluster secret (secret_rotation.ts) invalidates all tokens.
+ * A token admits one node (metadata/ended_secrets.ts). Rotating the cluster secret
+ * (secret_rotation.ts) invalidates all tokens.
  *
  * @module
  */

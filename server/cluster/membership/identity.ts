@@ -16,6 +16,7 @@
  * | `peers` | [{id, host, port}]: last known addresses of the other nodes, used after a restart |
  * | `runs` | the directory's past node epochs (rpc/node_epochs.ts) |
  * | `hadUsers` | whether the cluster has users. If true, a restarted node requires authentication until it learns that there are none. Default: false |
+ * | `hadPassword` | set if the last start had a cluster password, or the restored cluster had one. The node then needs one to start |
  * | `unfit` | the reason why the directory is permanently unusable; normally absent |
  * | `restoring` | the cluster and restore point that `walrus restore` is writing; absent once it has finished |
  * | `oldFilesDirectory` | with `unfit`, while `walrus restore --from-dir` moves the old files there |
@@ -72,6 +73,7 @@ export interface Identity {
   peers: PeerAddress[];
   runs: PastNodeEpochs;
   hadUsers?: boolean;
+  hadPassword?: boolean;
   unfit?: string;
   restoring?: string;
   oldFilesDirectory?: string;

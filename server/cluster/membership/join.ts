@@ -28,6 +28,7 @@ import {
 import type { FounderElection } from "./founder_election.ts";
 import { type Identity, peersOf } from "./identity.ts";
 import {
+  claimJoinToken,
   hasLogins,
   type Metadata,
   type NodeInfo,
@@ -37,6 +38,7 @@ import {
 } from "../../metadata/mod.ts";
 import {
   binary,
+  ClaimKind,
   defineService,
   type Endpoints,
   HandshakeRejectedError,
@@ -68,6 +70,8 @@ const JOIN_RETRY_MS = 250;
 const LOGGED_ATTEMPTS = 20;
 const BALANCER_ADVICE = "Start a member of that cluster. For a new cluster, list the advertised " +
   "address of each node in --join, or start one node without --join";
+const USED_TOKEN_TEXT =
+  "the join token was already used by another node or data directory: run walrus join-token again";
 
 /** The response to a join request. */
 export interface JoinResponse {
@@ -245,8 +249,8 @@ interface AdmitDeps {
 }
 
 /** Serves {@link JOIN_RPC}. A follower forwards the request to the Raft leader. */
-export function serveJoin(deps: AdmitDeps & { peers: Peers }): Endpoints {
-  const { metadata, peers, raft } = deps;
+export function serveJoin(deps: AdmitDeps & { clock: Clock; peers: Peers }): Endpoints {
+  const { clock, metadata, peers, raft } = deps;
   return serve(JOIN_RPC, {
     join: async (body, caller) => {
       // Check the version before forwarding, because the leader sees only this node's version.
@@ -254,6 +258,11 @@ export function serveJoin(deps: AdmitDeps & { peers: Peers }): Endpoints {
       if (tooOld !== null) throw new RejectedError(tooOld);
       const ownBody = body.slice();
       if (!caller.isAuthenticated) await requireOpenCluster(metadata);
+      else if (caller.claim.kind === ClaimKind.token) {
+        const use = { endS: caller.claim.endS, node: decodeField(nodeInfo, ownBody) };
+        const isFirst = await claimJoinToken({ metadata, nowMs: clock.wallMs() }, use);
+        if (!isFirst && hasLogins(metadata.state)) throw new RejectedError(USED_TOKEN_TEXT);
+      }
       // ⛔ A connection that used the old secret stays open briefly after a rotation. It must not
       // get the new secret.
       if (caller.session && caller.session.generation < deps.cluster.secret.generation) {

@@ -195,6 +195,7 @@ Deno.test("join rejects a node that does not support the metadata version", asyn
     nodeId: 5,
     incarnation: "disk",
     nodeEpoch: "",
+    claim: { kind: 0, endS: 0 },
     isAuthenticated: true,
     version: 3,
   };

@@ -27,7 +27,7 @@ export const SELF_TEXT =
 /** Follows the id of a node without a cluster in a rejection. */
 export const NOT_JOINED_TEXT = "has not joined a cluster yet";
 const TOKEN_TEXT =
-  "run walrus join-token on the host of a member, and start the new node with --join-token";
+  "run walrus join-token on the host of a member, and give the token to the new node in WALRUS_JOIN_TOKEN";
 
 /** The local state on which {@link admit} decides. */
 export interface AcceptanceView {

@@ -32,7 +32,7 @@ import type {
   Promotion,
   PromotionRequest,
 } from "./mirror_api.ts";
-import { planOf } from "./plan.ts";
+import { OPEN_CLUSTER, planOf } from "./plan.ts";
 import { statusOf } from "./progress.ts";
 import type { Source, SourceAddress } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
@@ -96,12 +96,20 @@ export class MirrorAdmin implements Mirrors {
     return plan;
   }
 
-  async start(spec: MirrorSpec): Promise<MirrorPlan> {
+  async start(spec: MirrorSpec, { allowsAnonymous = false } = {}): Promise<MirrorPlan> {
     const { clock, metadata } = this.#context;
     const { narrowings, ...plan } = await this.#plan(spec, { isDryRun: false });
     const { clusterId, skipped: [skipped], topics } = plan;
     if (topics.length === 0 && skipped !== undefined && !metadata.state.mirrors.has(spec.name)) {
       throw new RejectedError(`no topic can be copied. For ${skipped.topic}: ${skipped.reason}`);
+    }
+    const old = metadata.state.mirrors.get(spec.name)?.spec;
+    const isSameCopy = (["configFile", "exclude", "include"] as const)
+      .every((field) => old?.[field] === spec[field]);
+    if (plan.differences.includes(OPEN_CLUSTER) && !isSameCopy && !allowsAnonymous) {
+      throw new RejectedError(
+        `${OPEN_CLUSTER}. To copy anyway, pass --allow-anonymous, or allowAnonymous=true in the HTTP API`,
+      );
     }
     await metadata.propose({ kind: "putMirror", spec, clusterId });
     for (const { add, remove, text, user } of narrowings) {

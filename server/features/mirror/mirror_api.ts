@@ -104,9 +104,9 @@ export interface Mirrors {
   plan(spec: MirrorSpec): Promise<MirrorPlan>;
   /**
    * Like {@link plan}, and then starts the mirror. If it exists for the same source cluster,
-   * replaces its spec.
+   * replaces its spec. A new copy of a secured source into an open cluster needs `allowsAnonymous`.
    */
-  start(spec: MirrorSpec): Promise<MirrorPlan>;
+  start(spec: MirrorSpec, options?: { allowsAnonymous?: boolean }): Promise<MirrorPlan>;
   list(): Promise<MirrorStatus[]>;
   pause(name: string): Promise<void>;
   /** Ends a pause. */

@@ -29,7 +29,8 @@ import { HIDDEN_GROUPS } from "./group_sync.ts";
 const PROBE_BYTES_MAX = 4 * 1024 * 1024;
 const PROBED_PARTITIONS_MAX = 5000;
 
-const OPEN_CLUSTER =
+/** The difference of a plan that would expose the copies. */
+export const OPEN_CLUSTER =
   "The source is secured, but this cluster has no users: anyone who can connect can read the copies without a login. First run: walrus cli users add";
 const OPEN_TRANSACTIONS =
   "Transactions are open. One that hangs blocks the copy and the promotion, until kafka-transactions.sh aborts it";

@@ -39,6 +39,7 @@ function stranger(): Stranger {
     users: () => new UserTable(),
     publicAcls: () => [],
     hasLogins: () => false,
+    sessions: { state: () => assert.fail("no cookie"), end: () => assert.fail("no cookie") },
     clock,
     logger: silentLogger,
     areUsersKnown: () => true,

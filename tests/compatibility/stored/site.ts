@@ -157,7 +157,7 @@ export function restoreFirstDirectory(
     const plan = await planDirectoryRestore([{ path: "old", store, identity }], {
       clock,
       crc32c,
-      random,
+      isOpen: true,
     });
     onPlan?.(plan.state);
     const world = { disk: target.mount(), clock, random };

@@ -559,7 +559,7 @@ async function mirror(site: Site): Promise<FeatureContents> {
     bytesPerSecond: 9e6,
     copiesAcls: true,
   };
-  await call(site, ({ mirrors }) => mirrors.start(spec));
+  await call(site, ({ mirrors }) => mirrors.start(spec, { allowsAnonymous: true }));
   for (const topic of topics) await awaitOffset(site, { topic, offset: 1 });
   await site.poll("the ACLs are copied", () => site.metadata.users.acls.has("team"));
   const recopied = await recopy(site, "copied");
@@ -580,7 +580,7 @@ async function mirror(site: Site): Promise<FeatureContents> {
   await administer((broker) => broker.createTopic("kept", { partitions: 1, settings: {} }));
   await produce("kept", "v0");
   const removed = { ...spec, name: "removed", include: "kept", copiesAcls: false };
-  await call(site, ({ mirrors }) => mirrors.start(removed));
+  await call(site, ({ mirrors }) => mirrors.start(removed, { allowsAnonymous: true }));
   await awaitOffset(site, { topic: "kept", offset: 0 });
   await call(site, ({ mirrors }) => mirrors.remove(removed.name, "keep"));
   await administer(({ users }) => users.alterAcls("team", { remove: acls }));

@@ -66,6 +66,7 @@ export function testAccess(broker: Partial<Broker>, fields: Partial<Access> = {}
     logInWith: () => Promise.resolve(),
     issueToken: () => Promise.resolve("token"),
     resume: () => Promise.resolve(),
+    endSession: () => Promise.resolve(),
     startScram: () => {
       throw new Error("not needed");
     },

@@ -11,12 +11,14 @@ import {
   PROTOCOL_VERSION,
   type RpcCaller,
 } from "../../../server/rpc/mod.ts";
+import { ClaimKind } from "../../../server/rpc/proof.ts";
 
 /** The caller of all RPCs: node 1, which is a member. */
 export const CALLER: Readonly<RpcCaller> = {
   nodeId: 1,
   incarnation: "",
   nodeEpoch: "",
+  claim: { kind: ClaimKind.secret, endS: 0 },
   isAuthenticated: true,
   version: PROTOCOL_VERSION,
 };

@@ -10,6 +10,8 @@ import type { Broker } from "../../../server/broker/mod.ts";
 import { LoginThrottle, Passwords, RejectedError } from "../../../server/common/mod.ts";
 import {
   type Change,
+  type Command,
+  endSession,
   hasLogins,
   MetadataState,
   publicAclsOf,
@@ -26,23 +28,22 @@ export function memoryUsers(
   const state = new MetadataState();
   const random = new RealRandom();
   const clock = new RealClock();
-  const users = new UserAdmin({
-    random,
-    metadata: {
-      state,
-      refresh: () => Promise.resolve(),
-      propose: (command) => {
-        const changes: Change[] = [];
-        if (isReplyLost) state.apply(command, changes);
-        const outcome = state.apply(command, changes);
-        for (const change of changes) control.usersChanged(change);
-        return outcome.ok ? Promise.resolve() : Promise.reject(new RejectedError(outcome.reason));
-      },
+  const metadata = {
+    state,
+    refresh: () => Promise.resolve(),
+    propose: (command: Command) => {
+      const changes: Change[] = [];
+      if (isReplyLost) state.apply(command, changes);
+      const outcome = state.apply(command, changes);
+      for (const change of changes) control.usersChanged(change);
+      return outcome.ok ? Promise.resolve() : Promise.reject(new RejectedError(outcome.reason));
     },
-  });
-  const control = new AccessControl({
+  };
+  const users = new UserAdmin({ random, metadata });
+  const control: AccessControl = new AccessControl({
     broker: () => broker() as Broker,
     users: () => state.users,
+    sessions: { state: () => state, end: (id) => endSession({ metadata, nowMs: 0 }, id) },
     publicAcls: () => publicAclsOf(state),
     hasLogins: () => hasLogins(state),
     clock,

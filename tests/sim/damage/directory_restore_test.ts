@@ -40,9 +40,10 @@ const BUCKET = { everyMs: 1000, keepMs: 60_000 };
 async function restoreTo(
   disk: Disk,
   { clock, machines, shape }: DamagedCluster,
-  { edit, drives = [machines[0]!.drive] }: {
+  { edit, drives = [machines[0]!.drive], isOpen = true }: {
     edit?: Edit | undefined;
     drives?: SimDrive[] | undefined;
+    isOpen?: boolean;
   } = {},
 ) {
   const random = new SeededRandom(`${clock.nowMs()}`);
@@ -54,7 +55,7 @@ async function restoreTo(
     const identity = await readIdentity(source);
     return { path: `data/${identity?.nodeId}`, store, identity };
   });
-  const plan = await planDirectoryRestore(survivors, { clock, crc32c, random });
+  const plan = await planDirectoryRestore(survivors, { clock, crc32c, isOpen });
   const report = describeDirectory(plan);
   await restoreDirectory(plan, { disk, clock, random }, { nodeId: 1, limits: shape.storage });
   return { ...plan, report, isJournalDamaged: survivors[0]!.store.isJournalDamaged };
@@ -69,15 +70,16 @@ function newDrive({ clock }: DamagedCluster): SimDrive {
  */
 async function restore(
   cluster: DamagedCluster,
-  { drives, edit, target = newDrive(cluster) }: {
+  { target = newDrive(cluster), ...options }: {
     drives?: SimDrive[];
     edit?: Edit;
+    isOpen?: boolean;
     target?: SimDrive;
   } = {},
 ) {
   const machine = cluster.machines[0]!;
   const before = machine.drive.copyFiles();
-  const plan = await cluster.clock.settle(restoreTo(target.mount(), cluster, { drives, edit }));
+  const plan = await cluster.clock.settle(restoreTo(target.mount(), cluster, options));
   assert.deepEqual(machine.drive.copyFiles(), before, "the source is only read");
   target.crash("lost");
   machine.drive = target;
@@ -362,7 +364,7 @@ for (const offsetsTopic of ["lost", "ahead"]) {
 }
 
 for (const hasEntry of [true, false]) {
-  Deno.test(`A survivor ${hasEntry ? "applies an uncommitted" : "warns that it may have missed the"} first user`, async () => {
+  Deno.test(`A survivor ${hasEntry ? "applies an uncommitted" : "stays closed, as it may have missed the"} first user`, async () => {
     const cluster = await damagedCluster("tail", "", { nodes: 3 });
     const { machines } = cluster;
     const survivor = machines[0]!;
@@ -378,23 +380,24 @@ for (const hasEntry of [true, false]) {
     await cluster.wait(200);
     assert.deepEqual(users(), []);
     survivor.kill();
-    const { report } = await restore(cluster);
-    assert.deepEqual(users(), hasEntry ? ["administrator"] : []);
-    assert.equal(/UNKNOWN whether the cluster had users/.test(report), !hasEntry);
+    const { report } = await restore(cluster, { isOpen: false });
+    assert.deepEqual(users(), [hasEntry ? "administrator" : LOCK_USER]);
+    assert.equal(/UNKNOWN which users the cluster had/.test(report), !hasEntry);
     cluster.finish();
   });
 }
 
 for (const isDamaged of [true, false]) {
-  Deno.test(`A single node without users warns of an open cluster only after damage: ${isDamaged}`, async () => {
+  Deno.test(`A single node without users is closed only after damage: ${isDamaged}`, async () => {
     const cluster = await damagedCluster("open");
     await cluster.write(2);
     cluster.machines[0]!.kill();
-    const { isLocked, report } = await restore(cluster, {
+    const { report, state } = await restore(cluster, {
+      isOpen: false,
       edit: ({ logs }) => isDamaged && logs.delete(RAFT_LOG_NAME),
     });
-    assert.equal(isLocked, false);
-    assert.equal(/UNKNOWN whether the cluster had users/.test(report), isDamaged);
+    assert.equal(state.users.byName.has(LOCK_USER), isDamaged);
+    assert.equal(/UNKNOWN which users the cluster had/.test(report), isDamaged);
     cluster.finish();
   });
 }

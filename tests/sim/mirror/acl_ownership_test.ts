@@ -334,3 +334,14 @@ Deno.test("A withdrawal before the first promotion is applied or reported", asyn
   await move.settle();
   assert.ok(move.excessOf("t").length === 0 || (await failuresOf(move)).length > 0);
 });
+
+Deno.test("A mirror copies a secured source into an open cluster only if told to", async () => {
+  using move = await Move.start("open", [READ_ALL]);
+  const start = (changes: object) =>
+    move.pair.target.administer(({ mirrors }) => {
+      const { spec } = move.state.mirrors.get(MIRROR)!;
+      return mirrors.start({ ...spec, ...changes }).then(() => "started", ({ message }) => message);
+    });
+  assert.match(await start({ include: "t|u" }), /source is secured.*--allow-anonymous/);
+  assert.equal(await start({ bytesPerSecond: 1e6 }), "started");
+});

@@ -63,7 +63,9 @@ export class ClusterPair {
   }
 
   async startMirror(changes: Partial<MirrorSpec> = {}): Promise<void> {
-    await this.target.administer(({ mirrors }) => mirrors.start({ ...this.spec, ...changes }));
+    await this.target.administer(({ mirrors }) =>
+      mirrors.start({ ...this.spec, ...changes }, { allowsAnonymous: true })
+    );
   }
 
   /** Appends one batch to the source. */

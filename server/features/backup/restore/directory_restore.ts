@@ -5,11 +5,11 @@
  * @module
  */
 
-import type { Clock, Random } from "../../../../world/mod.ts";
+import type { Clock } from "../../../../world/mod.ts";
 import { type TransactionNumber, transactionNumber } from "../../../common/mod.ts";
 import {
+  hasClusterPassword,
   hasLogins,
-  newUserSecret,
   openSegmentOf,
   type PartitionInfo,
 } from "../../../metadata/mod.ts";
@@ -33,9 +33,8 @@ import { CommitFinder, OpenTransactions } from "./directory_transactions.ts";
 import type { ClusterPlan, PlannedPartition } from "./plan.ts";
 import { type Restored, type RestoreOptions, type RestoreWorld, writeCluster } from "./restore.ts";
 import type { Crc32c } from "../../../../storage/mod.ts";
+import type { EarlierLogins } from "./restored_logins.ts";
 
-/** A user without a password. It keeps authentication enabled if all real users are lost. */
-export const LOCK_USER = "restore-lock";
 /**
  * A directory whose last message is this much older than another's may be stale, in milliseconds.
  */
@@ -56,16 +55,19 @@ export interface DirectoryPlan extends ClusterPlan, DirectoryMetadata {
   readonly withoutEnd: ReadonlyMap<string, number>;
   /** The transactions that lack their marker in a partition. */
   readonly unfinished: ReadonlySet<TransactionNumber>;
-  /** Whether {@link LOCK_USER} was added. */
-  readonly isLocked: boolean;
   /** Size of the records to write, in bytes. */
   readonly bytes: number;
 }
 
-/** Reads all directories. Their order doesn't matter. @throws {RestoreError | DiskError} */
+/**
+ * Reads all directories. Their order doesn't matter.
+ *
+ * @param options.isOpen Whether the operator knows that the cluster had no login.
+ * @throws {RestoreError | DiskError}
+ */
 export async function planDirectoryRestore(
   directories: readonly Survivor[],
-  { clock, crc32c, random }: { clock: Clock; crc32c: Crc32c; random: Random },
+  { clock, crc32c, isOpen = false }: { clock: Clock; crc32c: Crc32c; isOpen?: boolean },
 ): Promise<DirectoryPlan> {
   requireOneCluster(directories);
   const metadata = await readDirectoryMetadata(directories);
@@ -136,7 +138,7 @@ export async function planDirectoryRestore(
       inBucket.map((segment) => [segment, { stored: segment.stored!, sha256: segment.sha256! }]),
     ),
     restorePoint: { timeMs },
-    isLocked: maybeLock(metadata, random),
+    logins: loginsOf(metadata, { isOpen }),
     bytes: sources.values().reduce((sum, { bytes }) => sum + bytes, 0),
   };
 }
@@ -218,18 +220,23 @@ function lastActivityOf(partitions: readonly PlannedPartition[], wallMs: number)
 }
 
 /**
- * ⛔ Keeps authentication enabled if the cluster may have had users, but the restored metadata has
- * none. It then adds {@link LOCK_USER}, who has no password. Otherwise anybody could access the
- * restored cluster. Returns whether it added that user.
+ * ⛔ The creation of the first user may be missing from damaged metadata, and from a minority of the
+ * nodes. Only `isOpen`, the operator's word, then leaves a cluster without a password open.
  */
-function maybeLock(
+function loginsOf(
   { isDamaged, state, survivors }: DirectoryMetadata,
-  random: Random,
-): boolean {
-  const mayHaveHadUsers = hasLogins(state) ||
-    survivors.some(({ identity }) => identity === null ? isDamaged : identity.hadUsers);
-  if (!mayHaveHadUsers || hasLogins({ nodes: new Map(), users: state.users })) return false;
-  const user = { name: LOCK_USER, credentials: [], quota: null, expectedVersion: null };
-  state.apply({ kind: "putUser", ...user, secret: newUserSecret(random) }, []);
-  return true;
+  { isOpen }: { isOpen: boolean },
+): EarlierLogins {
+  const identities = survivors.flatMap(({ identity }) => identity ?? []);
+  const hadPassword = hasClusterPassword(state) || identities.some((each) => each.hadPassword);
+  const nodeCount = Math.max(state.nodes.size, ...identities.map(({ peers }) => 1 + peers.length));
+  // A stale directory may be an old copy, which says nothing about later changes.
+  const current = survivors.filter(({ index }) => index === survivors[0]!.index);
+  const present = new Set(current.map(({ identity }) => identity?.nodeId));
+  const isUnknown = isDamaged || 2 * present.size <= nodeCount;
+  return {
+    hadPassword,
+    mayHaveHadUsers: hasLogins(state) || identities.some(({ hadUsers }) => hadUsers) ||
+      (isUnknown && !hadPassword && !isOpen),
+  };
 }

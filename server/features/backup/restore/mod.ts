@@ -5,7 +5,7 @@
  * - `plan.ts` determines what is restored. `coordinator_state.ts` has the groups and the
  *   transaction outcomes.
  * - `restore.ts` writes a data directory, with `restored_partition.ts`, `closing_segment.ts` and
- *   `restored_logs.ts`.
+ *   `restored_logs.ts`. `restored_logins.ts` keeps the new cluster closed.
  * - `directory_restore.ts` restores from a data directory instead, with the other `directory_*.ts`
  *   files.
  * - `in_place_restore.ts` excludes sealed segments from the download.
@@ -36,4 +36,5 @@ export { planInPlace } from "./in_place_restore.ts";
 export * from "./partition_consumers.ts";
 export * from "./plan.ts";
 export * from "./restore.ts";
+export * from "./restored_logins.ts";
 export type { Survivor } from "./directory_metadata.ts";

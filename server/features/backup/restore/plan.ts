@@ -25,6 +25,8 @@ import {
   type Change,
   type CommandOf,
   decodeCommand,
+  hasClusterPassword,
+  hasLogins,
   isHole,
   isInternal,
   isMostlyState,
@@ -35,9 +37,16 @@ import {
   WRITABLE_SEGMENT_NUMBER_MAX,
 } from "../../../metadata/mod.ts";
 import { decodeStep } from "../../../replication/segment/mod.ts";
-import { type Backup, isoText, RestoreError, withUntrusted } from "./backup.ts";
+import {
+  type Backup,
+  CorruptRestorePointError,
+  isoText,
+  RestoreError,
+  withUntrusted,
+} from "./backup.ts";
 import { BackupRecords, type Wanted } from "../backup_records.ts";
 import { CoordinatorState } from "./coordinator_state.ts";
+import type { EarlierLogins } from "./restored_logins.ts";
 
 /**
  * Number of segment numbers that a restore skips in each partition (rule 8 in
@@ -74,7 +83,8 @@ export interface PlannedPartition {
 
 /** The part of a plan that doesn't depend on the source of the records. */
 export interface ClusterPlan
-  extends Pick<RestorePlan, "coordinator" | "cursors" | "inBucket" | "partitions" | "state"> {
+  extends
+    Pick<RestorePlan, "coordinator" | "cursors" | "inBucket" | "logins" | "partitions" | "state"> {
   readonly restorePoint: Pick<RestorePoint, "timeMs">;
 }
 
@@ -85,6 +95,7 @@ export interface RestorePlan {
   readonly records: BackupRecords;
   /** Topics, users and settings. Its partitions are replaced by `partitions`. */
   readonly state: MetadataState;
+  readonly logins: EarlierLogins;
   /** All partitions except the offsets topic. */
   readonly partitions: readonly PlannedPartition[];
   /** The offsets topic, or `null` if there is none. */
@@ -158,12 +169,31 @@ async function planListed(
     restorePoint,
     records,
     state,
+    logins: await loginsOf(backup, { listed, state }),
     partitions,
     cursors,
     coordinator,
     lostOffsetsSegments,
     bytes,
   };
+}
+
+/** ⛔ A restore point from before the first login must not open the cluster again. */
+async function loginsOf(
+  backup: Backup,
+  { listed, state }: { listed: ListedRestorePoint; state: MetadataState },
+): Promise<EarlierLogins> {
+  const states = [state];
+  const later = backup.restorePoints.filter(({ timeMs }) => timeMs > listed.timeMs);
+  while (states.length === 1 && later.length > 0 && !hasLogins(state)) {
+    const point = later.pop()!;
+    try {
+      states.push((await withUntrusted(point.timeMs, () => readMetadata(backup, point))).state);
+    } catch (error) {
+      if (!(error instanceof CorruptRestorePointError)) throw error;
+    }
+  }
+  return { mayHaveHadUsers: states.some(hasLogins), hadPassword: states.some(hasClusterPassword) };
 }
 
 /** Returns the approximate payload bytes of a partition. */

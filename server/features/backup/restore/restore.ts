@@ -35,6 +35,7 @@ import {
   hasTopicEpoch,
   type MetadataState,
   NEW_BACKUP_HISTORY,
+  PASSWORD_REGISTRATION,
   raiseRestoredFormat,
 } from "../../../metadata/mod.ts";
 import type { StoredLogs } from "../../../replication/mod.ts";
@@ -44,6 +45,7 @@ import { logsLeftInBucket } from "./in_place_restore.ts";
 import { type ClusterPlan, type RestorePlan, SKIPPED_SEGMENTS } from "./plan.ts";
 import { RestoredLogs } from "./restored_logs.ts";
 import { RestoredPartition } from "./restored_partition.ts";
+import { lock, needsLock } from "./restored_logins.ts";
 
 /** Number of partitions closed concurrently, so that they share syncs. */
 const CLOSE_BATCH_SIZE = 64;
@@ -143,7 +145,9 @@ export async function writeCluster(
   const interruptedId = await requireEmpty(disk);
   const { awaitsBucket, oldClusterId, restoring, storedLogs } = options;
   raiseRestoredFormat(plan.state);
+  if (needsLock(plan)) lock(plan.state, random);
   const identity = { ...newIdentity(nodeId, random), format: plan.state.format };
+  if (plan.logins.hadPassword) identity.hadPassword = true;
   const { newProducerId } = assignNewClusterId(identity, { oldClusterId, random });
   const save = (fields: Partial<Identity>) =>
     new IdentityFile(disk, { ...identity, ...fields }).save();
@@ -268,7 +272,10 @@ function pauseMirrors({ mirrors }: MetadataState): string[] {
  * Encodes the metadata of a single-node cluster. The node registers its addresses and node epoch at
  * startup.
  */
-function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity): Uint8Array {
+function snapshotFor(
+  state: MetadataState,
+  { hadPassword, incarnation, nodeId: id }: Identity,
+): Uint8Array {
   for (const table of [state.nodes, state.draining, state.declaredLost, state.removed]) {
     table.clear();
   }
@@ -283,6 +290,7 @@ function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity
     raftPort: 0,
     clientHost: "",
     clientPort: 0,
+    ...hadPassword && { settings: PASSWORD_REGISTRATION },
   });
   state.backup = NEW_BACKUP_HISTORY;
   state.secret = FIRST_SECRET;

@@ -131,6 +131,11 @@ export async function logIn(
   };
 }
 
+/** Invalidates the request's session cookie on all nodes. @throws {UnavailableError} */
+export function logOut(request: RequestHead, { client }: HttpSession): Promise<void> {
+  return client.access.endSession(cookieIn(request).token, client.clock.wallMs());
+}
+
 /** Returns the `Set-Cookie` value for a session token. `origin` is that of the login page. */
 export function sessionCookie(
   request: RequestHead,

@@ -104,6 +104,9 @@ export const MIRROR_ROUTES: readonly Route[] = [
     params: MirrorPath,
     query: z.object({
       dryRun: z.enum(["true", "false"]).default("false").describe("Only return the plan"),
+      allowAnonymous: z.enum(["true", "false"]).default("false").describe(
+        "Copy a secured source although this cluster has no login",
+      ),
     }),
     json: only(spec).partial().openapi("MirrorChange"),
     response: jsonOf(MirrorPlan, "What the mirror copies"),
@@ -123,7 +126,8 @@ export const MIRROR_ROUTES: readonly Route[] = [
         `the new mirror ${name} requires the source's address: set --from, or bootstrap in the HTTP API`,
       );
     }
-    return query.dryRun === "true" ? mirrors.plan(changed) : mirrors.start(changed);
+    if (query.dryRun === "true") return mirrors.plan(changed);
+    return mirrors.start(changed, { allowsAnonymous: query.allowAnonymous === "true" });
   }),
 
   route("POST /v1/mirrors/{name}/pause", {

@@ -8,8 +8,8 @@ import { z } from "@hono/zod-openapi";
 import type { Context, Next } from "hono";
 import { bodyLimit } from "hono/body-limit";
 import { type Access, CLUSTER_OWNER, LOCAL_OWNER } from "../../../auth/mod.ts";
-import { deletedCookie, logIn } from "../common/logins.ts";
-import { HttpError } from "../common/problems.ts";
+import { deletedCookie, logIn, logOut } from "../common/logins.ts";
+import { HttpError, problemResponse } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { AclBinding, aclJson } from "./users.ts";
 import { only } from "../common/schemas.ts";
@@ -109,9 +109,13 @@ export const SESSION_ROUTES: readonly Route[] = [
     id: "logOut",
     summary: "Log out",
     isUnstable: true,
-    response: noContent("The session cookie is cleared"),
-  }, ({ context, responseHeaders }) => {
-    responseHeaders["set-cookie"] = deletedCookie(context.req.raw);
+    response: noContent("The session cookie is cleared, and no node accepts a copy of it"),
+  }, async ({ context, session }) => {
+    // The browser must lose its cookie even without a quorum.
+    const response = await logOut(context.req.raw, session)
+      .then(() => new Response(null, { status: 204 }), problemResponse);
+    response.headers.set("set-cookie", deletedCookie(context.req.raw));
+    return response;
   }),
 ];
 
