@@ -109,7 +109,8 @@ function mustListBackups(store: ReadOnlyStore): ReturnType<typeof listBackups> {
     const reason = error.message.replace(/\.$/, "");
     throw new FailureError(
       `Can't check ${store.url} for a backup, so no cluster was created: ${reason}. ` +
-        `${error.advice ?? "Run walrus check-bucket"}.`,
+        `${error.advice ?? "Run walrus check-bucket"}. ` +
+        "For a new cluster, --bootstrap empty skips this check.",
     );
   });
 }

@@ -217,7 +217,7 @@ Deno.test({
       return new Response(`<Error><Code>${code}</Code></Error>`, { status: refusal });
     });
     const environment = s3Environment(`http://127.0.0.1:${proxy.addr.port}`);
-    const bucket = { ...SETTINGS, WALRUS_BUCKET: "s3://backups/prod" };
+    const bucket = { ...SETTINGS, WALRUS_BUCKET: "s3://backups/prod", WALRUS_BOOTSTRAP: "empty" };
     await withCluster({ ...environment, ...bucket }, async (running) => {
       const operator = operatorOf(running);
       await operator.told(

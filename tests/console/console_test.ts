@@ -52,7 +52,11 @@ Deno.test({
   sanitizeResources: false,
   fn: () =>
     inFolder((folder) => {
-      const bucket = { WALRUS_BUCKET: `file://${folder}/nas`, WALRUS_BACKUP_INTERVAL_MS: "1000" };
+      const bucket = {
+        WALRUS_BUCKET: `file://${folder}/nas`,
+        WALRUS_BACKUP_INTERVAL_MS: "1000",
+        WALRUS_BOOTSTRAP: "empty",
+      };
       return withCluster(bucket, ({ clientPorts: [port] }) =>
         withBrowser(async (browser) => {
           const page = await browser.open(`http://127.0.0.1:${port}/`);
