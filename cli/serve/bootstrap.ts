@@ -8,6 +8,7 @@
 import {
   isoText,
   listBackups,
+  needsLock,
   type ReadOnlyStore,
   restore,
   type RestorePlan,
@@ -21,6 +22,7 @@ import { withProgress } from "../common/progress.ts";
 import {
   describeLosses,
   describePausedMirror,
+  LOCK_TEXT,
   restorePointLine,
   suggestRestorePoint,
   warningsOf,
@@ -68,6 +70,7 @@ export async function restoreBackup(
     requireNewest(fullPlan, { ...bootstrap, newest: backups[0]?.clusterId });
     logger.log("info", "restoring a backup", { from: restorePointLine(fullPlan).trim() });
     const plan = await planDownload(fullPlan, { dataDir, disk, output });
+    const isLocked = needsLock(plan);
     const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };
     const options = {
       nodeId,
@@ -78,6 +81,7 @@ export async function restoreBackup(
       { output, totalBytes: plan.bytes },
       (onProgress) => restore(plan, world, { ...options, onProgress }),
     );
+    if (isLocked) logger.log("warn", `users were added only later. ${LOCK_TEXT}`);
     const mirrors = pausedMirrors.map(describePausedMirror);
     for (const line of [...warningsOf(plan), ...describeLosses(plan, holes), ...mirrors]) {
       logger.log("warn", line.trim());

@@ -64,7 +64,7 @@ spec:
       containers:
         - name: walrus
           {{- include "walrus.container" . | nindent 10 }}
-          args: [serve, --data-dir, /var/lib/walrus]
+          args: [serve, --data-dir, /var/lib/walrus{{ if not .Values.auth.enabled }}, --remove-cluster-password{{ end }}]
           terminationMessagePolicy: FallbackToLogsOnError
           envFrom:
             - configMapRef: { name: {{ $name }}-bootstrap }
