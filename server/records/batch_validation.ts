@@ -24,6 +24,8 @@ import { BatchReader } from "./records.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
 import { runSync, type Steps } from "../../world/mod.ts";
 import { decompressInSteps } from "./codecs.ts";
+import { hasLz4HeaderChecksum } from "./lz4_frame.ts";
+import { zstdFramesOf } from "./zstd_frames.ts";
 
 /** Fixed cost of a check, expressed in bytes, for an uncompressed and for a compressed batch. */
 const CHECK_BYTES = 4 * 1024;
@@ -113,7 +115,16 @@ export function recordBytesMaxOf(batch: Uint8Array): number {
   const codec = codecOf(batch);
   if (codec === "none") return batch.length;
   try {
-    return decompressedBytesMaxOf(codec, batch.subarray(BATCH_HEADER_BYTES));
+    const compressed = batch.subarray(BATCH_HEADER_BYTES);
+    const bytesMax = decompressedBytesMaxOf(codec, compressed);
+    // Our readers accept these, as earlier releases have stored them. Kafka's clients stop there.
+    if (codec === "lz4" && !hasLz4HeaderChecksum(compressed)) {
+      throw new Error("the checksum of the frame's header is wrong.");
+    }
+    if (codec === "zstd" && !zstdFramesOf(compressed).at(-1)?.isWhole) {
+      throw new Error("the last frame is incomplete.");
+    }
+    return bytesMax;
   } catch (error) {
     const text = `The batch is not valid ${codec} data: ${(error as Error).message}`;
     throw new RecordBatchError("INVALID_RECORD", text);

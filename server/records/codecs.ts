@@ -11,11 +11,12 @@
 
 import { gunzipSync, gzipSync, zstdCompressSync, zstdDecompressSync } from "node:zlib";
 import { compress } from "@stablelib/snappy";
-import { assertLocal, runSync, type Steps } from "../../world/mod.ts";
+import { assertLocal, concatBytes, runSync, type Steps } from "../../world/mod.ts";
 import { compressLz4Frame, decompressLz4Frame } from "./lz4_frame.ts";
 import { type Codec, RecordBatchError } from "./record_batch.ts";
 import { decompressSnappy } from "./snappy.ts";
 import { DECOMPRESSED_BYTES_MAX, decompressedBytesMaxOf } from "./decompressed_size.ts";
+import { zstdFramesOf } from "./zstd_frames.ts";
 
 /** Records that decompress to at least this many bytes are written into one preallocated buffer. */
 const PRESIZED_BYTES_MIN = 256 * 1024;
@@ -57,14 +58,27 @@ export function* decompressInSteps(
         return yield* decompressLz4Frame(compressed, bytesMax, allocate);
       case "snappy":
         return yield* decompressSnappy(compressed, bytesMax, allocate);
-      default:
+      case "gzip":
         return decompressWithZlib(codec, compressed, bytesMax);
+      case "zstd":
+        return decompressZstd(compressed, bytesMax);
     }
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     const message = `Failed to decompress ${codec} records (limit ${bytesMax} bytes): ${reason}`;
     throw new RecordBatchError("CORRUPT_MESSAGE", message);
   }
+}
+
+function decompressZstd(compressed: Uint8Array, bytesMax: number): Uint8Array {
+  const parts: Uint8Array[] = [];
+  // Earlier releases stored batches with other bytes after the first frame.
+  const frames = zstdFramesOf(compressed).filter(({ isWhole }, at) => isWhole || at === 0);
+  for (const { bytes } of frames) {
+    parts.push(decompressWithZlib("zstd", bytes, bytesMax));
+    bytesMax -= parts.at(-1)!.length;
+  }
+  return parts.length === 1 ? parts[0]! : concatBytes(parts);
 }
 
 /**

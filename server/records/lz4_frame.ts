@@ -1,6 +1,6 @@
 /**
- * The subset of the LZ4 frame format that Kafka clients use. The frame's checksums are not
- * verified, because the batch checksum covers the same bytes.
+ * The subset of the LZ4 frame format that Kafka clients use. The checksums of blocks and
+ * content are not verified, because the batch checksum covers the same bytes.
  *
  * | bytes  | field                                                                                          |
  * | ------ | ---------------------------------------------------------------------------------------------- |
@@ -48,6 +48,7 @@ const BLOCK_BYTES_MAX: Readonly<Record<number, number>> = {
 const BLOCKS_MAX = 2 ** 16;
 /** Maximum compression ratio of LZ4. */
 const RATIO_MAX = 255;
+const XXHASH_PRIMES = [0x9e3779b1, 0x85ebca77, 0xc2b2ae3d, 0x27d4eb2f, 0x165667b1] as const;
 
 /**
  * The flags, block size and header checksum of the frames that this module writes: independent 64
@@ -75,6 +76,27 @@ export function requireIndependentBlocks(compressed: Uint8Array): void {
       "Dependent LZ4 blocks are not supported. Upgrade the client.",
     );
   }
+}
+
+/** Whether the header's checksum is the second byte of its xxHash32. The frame must be complete. */
+export function hasLz4HeaderChecksum(compressed: Uint8Array): boolean {
+  const view = new DataView(compressed.buffer, compressed.byteOffset, compressed.byteLength);
+  const rotated = (value: number, bits: number) => value << bits | value >>> 32 - bits;
+  const [p1, p2, p3, p4, p5] = XXHASH_PRIMES;
+  const end = headerBytesOf(compressed[FLAGS_AT]!) - 1;
+  let hash = p5 + end - FLAGS_AT;
+  let at = FLAGS_AT;
+  for (; at + 4 <= end; at += 4) {
+    hash = Math.imul(rotated(hash + Math.imul(view.getInt32(at, true), p3), 17), p4);
+  }
+  for (; at < end; at++) hash = Math.imul(rotated(hash + Math.imul(compressed[at]!, p5), 11), p1);
+  hash = Math.imul(hash ^ hash >>> 15, p2);
+  hash = Math.imul(hash ^ hash >>> 13, p3);
+  return ((hash ^ hash >>> 16) >>> 8 & 255) === compressed[end];
+}
+
+function headerBytesOf(flags: number): number {
+  return HEADER_BYTES + (flags & HAS_CONTENT_SIZE ? 8 : 0) + (flags & HAS_DICTIONARY ? 4 : 0);
 }
 
 /**
@@ -140,7 +162,7 @@ function blocksOf(compressed: Uint8Array): Block[] {
     throw new MalformedError("Invalid LZ4 frame header.");
   }
   const blocks: Block[] = [];
-  let at = HEADER_BYTES + (flags & HAS_CONTENT_SIZE ? 8 : 0) + (flags & HAS_DICTIONARY ? 4 : 0);
+  let at = headerBytesOf(flags);
   for (;;) {
     const word = view.getUint32(at, true);
     if (word === 0) return blocks;

@@ -110,6 +110,9 @@ export class RecordBatchError extends RejectedError {
   }
 }
 
+/** A message or a batch exceeds the limit on headers. */
+export class TooManyHeadersError extends RecordBatchError {}
+
 /**
  * Decodes the header of the batch at position `at`. Other data may follow the batch.
  *
@@ -326,12 +329,12 @@ export function validateHeaderCount(
 ): void {
   if (headers > HEADERS_MAX) {
     const text = `A message has ${headers} headers, which exceeds the limit of ${HEADERS_MAX}.`;
-    throw new RecordBatchError("INVALID_RECORD", text, [message]);
+    throw new TooManyHeadersError("INVALID_RECORD", text, [message]);
   }
   if (allHeaders > BATCH_HEADERS_MAX) {
     // On this error code, clients split the batch and retry.
     const text = `The batch exceeds the limit of ${BATCH_HEADERS_MAX} headers.`;
-    throw new RecordBatchError("MESSAGE_TOO_LARGE", text);
+    throw new TooManyHeadersError("MESSAGE_TOO_LARGE", text);
   }
 }
 

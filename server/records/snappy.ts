@@ -9,7 +9,7 @@
  * | 4     | block size n, big-endian               |
  * | n     | block data                             |
  *
- * The last two fields repeat for each block.
+ * The last two fields repeat for each block. Another frame may follow.
  *
  * @module
  */
@@ -58,10 +58,15 @@ export function* decompressSnappy(
 }
 
 function blocksOf(compressed: Uint8Array): Uint8Array[] {
-  if (FRAME_START.some((byte, index) => compressed[index] !== byte)) return [compressed];
+  const isFrameAt = (at: number) => FRAME_START.every((byte, i) => compressed[at + i] === byte);
+  if (!isFrameAt(0)) return [compressed];
   const view = new DataView(compressed.buffer, compressed.byteOffset, compressed.byteLength);
   const blocks: Uint8Array[] = [];
-  for (let at = FRAME_HEADER_BYTES; at < compressed.length;) {
+  for (let at = 0; at < compressed.length;) {
+    if (isFrameAt(at)) {
+      at += FRAME_HEADER_BYTES;
+      continue;
+    }
     const start = at + LENGTH_BYTES;
     at = start + view.getUint32(at);
     if (at > compressed.length) {
