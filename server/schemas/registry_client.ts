@@ -88,13 +88,14 @@ export class RegistryClient {
     this.#clock = clock;
   }
 
-  /** @param id A number or a GUID. */
+  /**
+   * @param id A number or a GUID.
+   * @param topic A topic for its values, or `TOPIC/key` for its keys.
+   */
   byId(id: string, topic: string): Promise<RegisteredSchema> {
-    return this.#lookUp(`schemas/${id.includes("-") ? "guids" : "ids"}/${id}`, {
-      topic,
-      cacheMs: ID_MS,
-      load: (path) => this.#fetch(path),
-    });
+    const path = `schemas/${id.includes("-") ? "guids" : "ids"}/${id}`;
+    const load = () => inContextOf(topic, (query) => this.#fetch(path + query));
+    return this.#lookUp(`${path} ${topic}`, { topic, cacheMs: ID_MS, load });
   }
 
   /** Returns the subjects that have the schema, also deleted ones. `id` is as for {@link byId}. */
@@ -107,13 +108,13 @@ export class RegistryClient {
       const subjects: string[] = [];
       for (const each of ids) {
         const path = `schemas/ids/${each.id}/versions?deleted=true`;
-        for (const { subject } of await this.#get(path, SubjectsResponse, budget)) {
-          subjects.push(subject);
-        }
+        const get = (query: string) =>
+          this.#get(path + query.replace("?", "&"), SubjectsResponse, budget);
+        for (const { subject } of await inContextOf(topic, get)) subjects.push(subject);
       }
       return subjects;
     };
-    return this.#lookUp(`subjects of ${id}`, { topic, cacheMs: SUBJECTS_MS, load });
+    return this.#lookUp(`subjects of ${id} ${topic}`, { topic, cacheMs: SUBJECTS_MS, load });
   }
 
   /** @param name `version` is a number or `latest`. */
@@ -233,6 +234,22 @@ export class RegistryClient {
       `the schema registry returned status ${status} and no schema: check ${flag}`,
     );
   }
+}
+
+/**
+ * ⛔ Each context of a registry numbers its schemas from 1, and the topic's subject selects the
+ * context. An unknown id, and a schema of another subject, are known only without it.
+ */
+async function inContextOf<Value>(
+  topic: string,
+  get: (query: string) => Promise<Value>,
+): Promise<Value> {
+  const [name, part = "value"] = topic.split("/");
+  const inAnyContext = await get("");
+  return await get(`?subject=${encodeURIComponent(`${name}-${part}`)}`).catch((error) => {
+    if (error instanceof InvalidSettingError) return inAnyContext;
+    throw error;
+  });
 }
 
 function versionPath({ subject, version }: { subject: string; version: number | string }): string {

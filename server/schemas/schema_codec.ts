@@ -393,7 +393,7 @@ export class SchemaCodec {
 
 /** `TOPIC-key`, `TOPIC-value` and `TOPIC-RECORD` belong to the topic. `RECORD` counts as one. */
 function maySee({ mayRead, topic }: SchemaScope, subject: string): boolean {
-  const owner = subject.replace(/-[^-]*$/, "");
+  const owner = subject.replace(/^:[^:]*:/, "").replace(/-[^-]*$/, "");
   return mayRead === undefined || owner === topic || mayRead(owner);
 }
 

@@ -156,3 +156,12 @@ Deno.test("SchemaCodec shows only the schemas of topics that the client may read
     assert.deepEqual([...seen, "json" in decoded!.value!], Array(3).fill(at < 4), subject);
   }
 });
+
+Deno.test("SchemaCodec asks for a schema in the context of the topic's subject", async () => {
+  const { codec } = setUp({
+    "/schemas/ids/1": SCHEMA,
+    "/schemas/ids/1?subject=payments-value": { schema: '"long"' },
+  });
+  const textOf = async (topic: string) => (await codec.schemaOf("1", { topic })).text;
+  assert.deepEqual([await textOf("clicks"), await textOf("payments")], ['"int"', '"long"']);
+});

@@ -1,6 +1,6 @@
 /**
  * Avro. `avsc` parses schemas, and reads and writes the binary encoding. This module maps its
- * values to plain JSON, in which a union has no wrapper.
+ * values to plain JSON, in which a union has a wrapper only to tell records apart.
  *
  * @module
  */
@@ -95,25 +95,30 @@ for (
 
 /** Parses an Avro schema. */
 export function avroCodec({ references, text }: SchemaSource): Codec {
-  const registry: Record<string, avro.Type> = { long: LONG };
+  const registry: Record<string, avro.Type> = Object.assign(Object.create(null), { long: LONG });
   const mappings = new Map<avro.Type, Mapping>();
   const definitions = new Map<string, string>();
   const typeHook = (schema: unknown, outer: { namespace?: string }) => {
-    if (typeof schema === "string") return undefined;
-    const { name, namespace = outer.namespace, ...rest } = schema as Record<string, string>;
+    const { name, namespace = outer.namespace, ...rest } =
+      (typeof schema === "string" ? { type: schema } : schema) as Record<string, string>;
     if (rest.type === "long") return LONG;
-    if (name === undefined) return undefined;
+    // As in Java, a name that its namespace lacks may be that of a type without a namespace.
+    if (name === undefined) return registry[`${namespace}.${rest.type}`] ?? registry[rest.type!];
     // References may each embed the same type.
     const fullName = namespace && !name.includes(".") ? `${namespace}.${name}` : name;
     const text = JSON.stringify(rest);
     return definitions.getOrInsert(fullName, text) === text ? registry[fullName] : undefined;
   };
   const parse = (text: string) => {
-    // The library refuses defaults that other implementations accept.
+    // The library refuses defaults and sort orders that other implementations accept.
     const schema = JSON.parse(
       text,
       (name, value) =>
-        name === "default" ? undefined : typeof value === "string" ? identifierOf(value) : value,
+        name === "default" || name === "order"
+          ? undefined
+          : typeof value === "string"
+          ? identifierOf(value)
+          : value,
     );
     const type = avro.Type.forSchema(schema, {
       registry,
@@ -146,7 +151,7 @@ export function avroCodec({ references, text }: SchemaSource): Codec {
  * them.
  */
 function identifierOf(name: string): string {
-  return name.replace(/[-\P{ASCII}]|(?<=^|\.)\d/gu, (char) => `_u${char.codePointAt(0)}_`);
+  return name.replace(/[-$ \P{ASCII}]|(?<=^|\.)\d/gu, (char) => `_u${char.codePointAt(0)}_`);
 }
 
 /** @param named The mappings of the named types so far. A type's definition precedes its uses. */
@@ -154,8 +159,10 @@ function mappingOf(source: Schema, type: avro.Type, named: Map<avro.Type, Mappin
   if (named.has(type)) return named.get(type)!;
   if (Array.isArray(source)) {
     const { types } = type as avro.types.WrappedUnionType;
+    const objects = types.filter(({ typeName }) => typeName === "record" || typeName === "map");
     return unionOf(
       new Map(types.map((each, i) => [each.branchName!, mappingOf(source[i]!, each, named)])),
+      objects.length > 1 ? objects.map(({ branchName }) => branchName!) : [],
     );
   }
   const schema: ComplexSchema = typeof source === "string" ? { type: source } : source;
@@ -267,26 +274,30 @@ function recordOf(
 
 /**
  * It encodes with the first branch that fits, if possible without rounding. Avro's notation
- * `{"BRANCH": VALUE}` selects another.
+ * `{"BRANCH": VALUE}` selects another. The branches in `wrapped` are shown in that notation.
  */
-function unionOf(branches: ReadonlyMap<string, Mapping>): Mapping {
+function unionOf(branches: ReadonlyMap<string, Mapping>, wrapped: readonly string[]): Mapping {
+  const original = (name: string) =>
+    name.replace(/_u(\d+)_/g, (_, code) => String.fromCodePoint(Number(code)));
+  const labels = new Map(wrapped.map((name) => [name, JSON.stringify(original(name))]));
   return {
     print: (value: Members | null) => {
       if (value === null) return "null";
       const name = Object.keys(value)[0]!;
-      return branches.get(name)!.print(value[name]);
+      const text = branches.get(name)!.print(value[name]);
+      return labels.has(name) ? `{${labels.get(name)}:${text}}` : text;
     },
     parse: (json, at) => {
       if (json === null && branches.has("null")) return null;
       const members = typeof json === "object" ? Object.entries(json ?? {}) : [];
       const errors = new Set<string>();
       let rounded: Members | undefined;
-      for (
-        const [name, value] of [
-          ...branches.keys().map((name) => [name, json] as const),
-          ...members.length === 1 ? [[identifierOf(members[0]![0]), members[0]![1]] as const] : [],
-        ]
-      ) {
+      const tries = branches.keys().map((name) => [name, json] as const).toArray();
+      if (members.length === 1) {
+        const named = [identifierOf(members[0]![0]), members[0]![1]] as const;
+        tries.splice(labels.has(named[0]) ? 0 : tries.length, 0, named);
+      }
+      for (const [name, value] of tries) {
         try {
           const branch = branches.get(name);
           if (name === "null" || branch === undefined) continue;

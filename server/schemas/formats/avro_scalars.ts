@@ -26,6 +26,7 @@ export interface Scalar {
   parse(json: unknown): unknown;
 }
 
+const UUID_PARTS = /^(.{8})(.{4})(.{4})(.{4})/;
 /** Nanoseconds per unit. */
 const UNITS: Readonly<Record<string, bigint>> = {
   millis: 1_000_000n,
@@ -82,6 +83,13 @@ export function scalarOf(schema: ScalarSchema): Scalar {
     };
   }
   if (logicalType === "decimal") return decimalOf({ ...schema, scale: Number(schema.scale ?? 0) });
+  if (logicalType === "uuid" && size === 16) {
+    return {
+      expected: "a UUID",
+      print: (value: Uint8Array) => `"${value.toHex().replace(UUID_PARTS, "$1-$2-$3-$4-")}"`,
+      parse: (json: string) => Buffer.from(Uint8Array.fromHex(json.replaceAll("-", ""))),
+    };
+  }
   return {
     expected: `${size ?? "any"} bytes in Base64`,
     print: (value: Uint8Array) => `"${value.toBase64()}"`,

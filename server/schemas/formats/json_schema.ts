@@ -7,6 +7,7 @@
 
 import {
   dereference,
+  type Schema,
   type SchemaDraft,
   validate,
   type ValidationResult,
@@ -47,7 +48,7 @@ export function jsonSchemaCodec(source: SchemaSource): Codec {
 }
 
 function validatorOf({ references, text }: SchemaSource): Validator {
-  const schema = JSON.parse(text);
+  const schema = parseSchema(text);
   const draft = /2019-09|2020-12|(?<=draft-0)4/.exec(schema.$schema ?? "")?.[0] ?? "7";
   const lookup = dereference(schema);
   const urls = new Map<string, string>();
@@ -56,12 +57,14 @@ function validatorOf({ references, text }: SchemaSource): Validator {
   };
   for (const { name, text } of references) {
     const $id = URL.parse(name, schema.__absolute_uri__)?.href ?? name;
-    const named = { ...JSON.parse(text), $id };
+    const named = { ...parseSchema(text), $id };
     add(named);
     urls.set(name, named.__absolute_uri__);
   }
   // A reference also keeps its own `$id`.
-  for (const own of references.map(({ text }) => JSON.parse(text))) if (own.$id ?? own.id) add(own);
+  for (const own of references.map(({ text }) => parseSchema(text))) {
+    if (own.$id ?? own.id) add(own);
+  }
   // A registry matches the text of a `$ref` with the names, whatever the base URL is.
   for (const each of Object.values(lookup)) {
     if (typeof each === "boolean" || typeof each.$ref !== "string") continue;
@@ -70,4 +73,23 @@ function validatorOf({ references, text }: SchemaSource): Validator {
     if (found !== undefined) lookup[each.__absolute_ref__!] ??= found;
   }
   return (json) => validate(json, schema, draft as SchemaDraft, lookup);
+}
+
+/** The library compiles patterns with the flag `u`, which refuses what other validators accept. */
+function parseSchema(text: string): Schema {
+  return JSON.parse(text, (name, value) => {
+    if (name === "pattern" && typeof value === "string") return strictPattern(value);
+    if (name !== "patternProperties" || typeof value !== "object" || value === null) return value;
+    return Object.fromEntries(
+      Object.entries(value).map(([key, each]) => [strictPattern(key), each]),
+    );
+  });
+}
+
+/** Rewrites needless escapes, a hyphen after a class such as `\w`, and a leading `(?i)`. */
+function strictPattern(pattern: string): string {
+  return pattern.replace(
+    /(\\[wds])-|\\([ -/:-@[-`{-~])/gi,
+    (_, kind = "", char = "-") => `${kind}\\x${char.charCodeAt(0).toString(16)}`,
+  ).replace(/^\(\?i\)(.*)$/s, "(?i:$1)");
 }

@@ -155,7 +155,7 @@ Deno.test("Avro's references may repeat a definition, but not change it", () => 
       "s.A": avroRecord("s.A", { a: avroRecord("M", { n: "int" }) }),
       "s.B": avroRecord("s.B", { b: avroRecord("s.M", { n: type }) }),
     }).decode("0202");
-  assert.equal(decode("int"), '{"b":{"n":1}}');
+  assert.equal(decode("int"), '{"s.B":{"b":{"n":1}}}');
   assert.throws(() => decode("long"), /duplicate type name/);
 });
 
@@ -265,4 +265,45 @@ Deno.test("Protobuf knows all of google.type, and shows a time that is out of ra
     '{"month":"DECEMBER","at":{"seconds":1099511627776,"nanos":0}}',
   );
   assert.equal(decode("00080c1200"), '{"month":"DECEMBER","at":"1970-01-01T00:00:00Z"}');
+});
+
+Deno.test("Avro names the record of a union, and accepts the schemas that Java does", () => {
+  const event = (name: string) => ({ ...avroRecord(name, { id: "int" }), namespace: "a$b" });
+  const events = codecOf("AVRO", ["null", event("Opened"), event("Closed")]);
+  assert.equal(events.decode("040e"), '{"a$b.Closed":{"id":7}}');
+  assert.deepEqual([events.encode(events.decode("040e")), events.encode('{"id":7}')], [
+    "040e",
+    "020e",
+  ]);
+  const id = { type: "fixed", name: "Id", namespace: "", size: 16, logicalType: "uuid" };
+  const fields = [id, "Id", { type: "Id" }]
+    .map((type, at) => ({ name: `f${at}`, type, order: "IGNORE" }));
+  const ids = codecOf("AVRO", { type: "record", name: "shop.Order", fields });
+  const hex = "123e4567e89b12d3a456426614174000".repeat(3);
+  assert.equal(JSON.parse(ids.decode(hex)).f2, "123e4567-e89b-12d3-a456-426614174000");
+  assert.equal(ids.encode(ids.decode(hex)), hex);
+});
+
+Deno.test("Protobuf shows a list of map entries as a map, and knows Google's own files", () => {
+  const imports = ["api", "descriptor"].map((name) => `import "google/protobuf/${name}.proto";`);
+  const { decode, encode } = codecOf(
+    "PROTOBUF",
+    `syntax = "proto3"; ${imports.join(" ")} message Order {
+      repeated Entry labels = 1; google.protobuf.Api api = 2; float most = 3; double zero = 4;
+      google.protobuf.DescriptorProto type = 5;
+      message Entry { option map_entry = true; string key = 1; Order value = 2; }
+    }`,
+  );
+  const json = '{"labels":{"a":{"labels":{},"most":0,"zero":0}},"api":{"name":"b"},' +
+    '"most":3.4028234663852886e+38,"zero":0,"type":{"name":"c"}}';
+  assert.equal(decode(encode(json)), json);
+});
+
+Deno.test("JSON Schema accepts the patterns of other validators", () => {
+  const cases = { "^\\d{3}\\-\\d$": "123-4", "^[\\w-.]+$": "a-b.c", "(?i)^a\\_\\\\w$": "A_\\w" };
+  for (const [pattern, value] of Object.entries(cases)) {
+    const { decode, encode } = codecOf("JSON", { type: "string", pattern });
+    assert.equal(JSON.parse(decode(encode(JSON.stringify(value)))), value);
+    assert.throws(() => encode('"?"'), /does not match/);
+  }
 });

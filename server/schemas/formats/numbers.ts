@@ -9,6 +9,8 @@ import { decimalFrom, ExactNumber } from "../../../world/exact_json.ts";
 
 /** Maximum number of digits. It keeps the arithmetic fast. */
 const DIGITS_MAX = 1000;
+/** The largest 32-bit float. Protobuf refuses a larger number, even one that rounds to it. */
+const FLOAT_MAX = 3.4028234663852886e38;
 
 /** Whether a result of `parseExactJson()` is a number. */
 export function isNumber(json: unknown): boolean {
@@ -51,6 +53,6 @@ export function decimalBytes(unscaled: bigint, lengthBytes = 1): Uint8Array {
  */
 export function shortFloat(value: number): number {
   return [6, 7, 8].map((digits) => Number(value.toPrecision(digits))).find((each) =>
-    Object.is(Math.fround(each), value)
+    Object.is(Math.fround(each), value) && Math.abs(each) <= FLOAT_MAX
   ) ?? value;
 }

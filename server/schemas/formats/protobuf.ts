@@ -10,6 +10,7 @@
  */
 
 import protobuf from "protobufjs";
+import descriptors from "protobufjs/google/protobuf/descriptor.json" with { type: "json" };
 import protojson from "protobufjs/ext/protojson.js";
 import { decimalFrom, ExactNumber, parseExactJson } from "../../../world/exact_json.ts";
 import { decimalBytes, decimalText, isNumber, shortFloat, unscaledOf } from "./numbers.ts";
@@ -19,6 +20,7 @@ import type { Codec, SchemaSource } from "./types.ts";
 type Members = Record<string, unknown>;
 
 const DECIMAL = ".confluent.type.Decimal";
+const DESCRIPTOR_FIELD = /google\.protobuf\.\w*Descriptor\w*\s/;
 const TIME_TYPES = ["Duration", "Timestamp"] as const;
 
 /**
@@ -108,7 +110,10 @@ function load(
     for (const name of [...imports, ...weakImports]) {
       if (loaded.has(name)) continue;
       loaded.add(name);
-      const common = protobuf.common.get(name)?.nested;
+      // Most files import the descriptors only to declare options, whose types may be missing.
+      const common = name === "google/protobuf/descriptor.proto" && DESCRIPTOR_FIELD.test(text)
+        ? descriptors.nested
+        : protobuf.common.get(name)?.nested;
       if (common) root.addJSON(common);
       else add(references.find((each) => each.name === name)?.text ?? builtInImport(name));
     }
@@ -117,9 +122,25 @@ function load(
   // Custom options extend messages that aren't loaded. They don't affect the encoding.
   root.deferred.length = 0;
   root.resolveAll();
+  restoreMaps(root);
   root.lookupType = (name) => root.lookup(name, [protobuf.Type]) as protobuf.Type | null ?? OPAQUE;
   const own = protobuf.parse(text, options);
   return { root, file: own.package ? own.root.define(own.package) : own.root };
+}
+
+/** Confluent's serializers register a map as `protoc` compiles it: as a list of entries. */
+function restoreMaps(space: protobuf.Namespace): void {
+  for (const each of space.nestedArray) if (each instanceof protobuf.Namespace) restoreMaps(each);
+  if (!(space instanceof protobuf.Type)) return;
+  for (const field of space.fieldsArray) {
+    const { id, name, options, resolvedType: entry } = field;
+    if (!(entry instanceof protobuf.Type) || !entry.options?.map_entry) continue;
+    const { 1: key, 2: value } = entry.fieldsById;
+    const type = value!.resolvedType?.fullName ?? value!.type;
+    const map = new protobuf.MapField(name, id, key!.type, type, options);
+    const inOrder = { ...space.fields, [name]: map };
+    Object.assign(space.remove(field).add(map), { fields: inOrder }).resolveAll();
+  }
 }
 
 /** Reads the message indexes. */

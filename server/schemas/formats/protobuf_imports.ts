@@ -24,6 +24,33 @@ const FILES: Readonly<Record<string, string>> = {
   "confluent/type/decimal.proto": message("Decimal", "bytes value, uint32 precision, int32 scale"),
   // Protovalidate's options refer to this enum. Its values are shown as numbers.
   "google/protobuf/descriptor.proto": "message FieldDescriptorProto { enum Type { UNKNOWN = 0; } }",
+  "google/protobuf/api.proto": 'import "google/protobuf/type.proto";' + message(
+    "Api",
+    "string name, repeated Method methods, repeated Option options, string version, " +
+      "SourceContext source_context, repeated Mixin mixins, Syntax syntax, string edition",
+  ) + message(
+    "Method",
+    "string name, string request_type_url, bool request_streaming, string response_type_url, " +
+      "bool response_streaming, repeated Option options, Syntax syntax, string edition",
+  ) + message("Mixin", "string name, string root"),
+  "google/protobuf/source_context.proto": message("SourceContext", "string file_name"),
+  // The enums of a field are shown as numbers.
+  "google/protobuf/type.proto":
+    'import "google/protobuf/any.proto"; import "google/protobuf/source_context.proto";' + message(
+      "Type",
+      "string name, repeated Field fields, repeated string oneofs, repeated Option options, " +
+        "SourceContext source_context, Syntax syntax, string edition",
+    ) + message(
+      "Field",
+      "int32 kind, int32 cardinality, int32 number, string name, bytes unused, string type_url, " +
+        "int32 oneof_index, bool packed, repeated Option options, string json_name, string default_value",
+    ) + message(
+      "Enum",
+      "string name, repeated EnumValue enumvalue, repeated Option options, " +
+        "SourceContext source_context, Syntax syntax, string edition",
+    ) + message("EnumValue", "string name, int32 number, repeated Option options") +
+    message("Option", "string name, Any value") +
+    enumeration("Syntax", "SYNTAX_PROTO2 SYNTAX_PROTO3 SYNTAX_EDITIONS"),
   "google/type/calendar_period.proto": enumeration(
     "CalendarPeriod",
     "CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR",
