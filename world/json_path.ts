@@ -4,12 +4,12 @@
  * @module
  */
 
-/** Maximum number of array elements that one lookup visits, because a lookup is a single step. */
-const ELEMENTS_MAX = 10_000;
+/** Maximum number of a path's names that one field's name can span. */
+const JOINED_NAMES_MAX = 8;
 
 /**
  * Returns the values at a path. In an array, a number selects one element, and a name applies to
- * every element. `length` also selects the length of an array.
+ * every element. `length` also selects the length of an array. A field's name may have dots.
  *
  * @param options.includesElements Also returns the elements of an array at the end of the path.
  */
@@ -21,18 +21,18 @@ export function valuesAt(
   const found: unknown[] = [];
   // A queue instead of recursion, because arrays may be nested thousands of levels deep.
   const queue: [value: unknown, depth: number][] = [[json, 0]];
-  let elementsLeft = ELEMENTS_MAX;
   for (const [value, depth] of queue) {
     const name = path[depth];
     if (name === undefined) found.push(value);
     if (typeof value !== "object" || value === null) continue;
-    if (name !== undefined && Object.hasOwn(value, name)) {
-      queue.push([(value as Record<string, unknown>)[name], depth + 1]);
+    const endMax = Math.min(path.length, depth + JOINED_NAMES_MAX);
+    for (let end = depth + 1, joined = name; end <= endMax; joined += `.${path[end++]}`) {
+      if (Object.hasOwn(value, joined!)) queue.push([Reflect.get(value, joined!), end]);
     }
     if (
       Array.isArray(value) && (name === undefined ? includesElements : !/^\d+$/.test(name))
     ) {
-      for (let at = 0; at < value.length && elementsLeft > 0; at++, elementsLeft--) {
+      for (let at = 0; at < value.length; at++) {
         if (name === undefined) found.push(value[at]);
         else queue.push([value[at], depth]);
       }

@@ -91,7 +91,7 @@ export async function* search(
 }
 
 function reportGaps(
-  { trimmed, undecoded, unreadable }: MessagePage,
+  { trimmed, undecoded, unreadable, untested }: MessagePage,
   { end, onError, onTrimmed, onUnreadable }: SearchOptions & { end: number },
 ): void {
   for (const { firstOffset: offset, logStartOffset, partition } of trimmed) {
@@ -105,4 +105,5 @@ function reportGaps(
     }
   }
   if (undecoded) onError(new Error(`${undecoded} messages were searched without their schema.`));
+  if (untested) onError(new Error(`${untested} messages are too large for --field.`));
 }

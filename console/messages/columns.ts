@@ -48,7 +48,7 @@ export function cellsOf(message: Message, columns: readonly string[]): string[] 
  * operator.
  */
 export function isPathName(name: string): boolean {
-  return /^[^.=!<>]+$/.test(name);
+  return /^[^=!<>]+$/.test(name);
 }
 
 /** Collects the field paths and header names of the latest messages. */

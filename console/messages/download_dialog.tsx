@@ -48,6 +48,7 @@ export function DownloadDialog({ display, onClose, view, window }: {
       }
       if (page.unreadable.length > 0) warning = "some record batches are corrupt or too large";
       if (page.trimmed?.length) warning = "some messages were deleted before they were read";
+      if (page.untested) warning = "some messages are too large for a condition";
       if (page.undecoded && window.isFiltered) {
         warning = "the search could not decode some messages";
       }

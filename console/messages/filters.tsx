@@ -149,7 +149,7 @@ function FieldDialog({ messages, onChange, onClose, view }: FilterDialogProps): 
           <Select options={OPERATORS} value={operator} onChange={setOperator} />
         </Field>
         <Field label="Value">
-          <Input class="mono" placeholder="no quotes" value={value} onText={setValue} />
+          <Input class="mono" value={value} onText={setValue} />
         </Field>
       </div>
       <small class="quiet">

@@ -78,7 +78,8 @@ function Primitive(
 ): JSX.Element {
   const kind = value === null ? "null" : value instanceof ExactNumber ? "number" : typeof value;
   const text = kind === "string" ? truncateText(JSON.stringify(value)) : `${value}`;
-  const condition = `${path.join(".")}=${value}`;
+  const needsQuotes = typeof value === "string" && /^[<>~=\s"']|\s$/.test(value);
+  const condition = `${path.join(".")}=${needsQuotes ? `"${value}"` : value}`;
   const canFilter = path.length > 0 && value !== null &&
     condition.length <= CONDITION_CHARACTERS_MAX && path.every(isPathName);
   if (!canFilter) return <span class={`json-${kind}`}>{text}</span>;

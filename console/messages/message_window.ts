@@ -91,6 +91,8 @@ export class MessageWindow {
   scanned = 0;
   /** Number of those whose schema it could not apply. */
   undecoded = 0;
+  /** Number of messages whose JSON was too large for a condition. */
+  untested = 0;
   /** Error of the last request. It blocks loading until {@link retry} is called. */
   error: RequestError | null = null;
   /** Whether the user stopped the search. It blocks loading until {@link retry} is called. */
@@ -146,6 +148,7 @@ export class MessageWindow {
         found += page.messages.length;
         this.scanned += page.scanned;
         this.undecoded += page.undecoded ?? 0;
+        this.untested += page.untested ?? 0;
         if (page.isEnd) this.ended.add(direction);
         this.add(direction, page);
         if (page.isEnd || !this.isFiltered) break;

@@ -409,6 +409,7 @@ function Status(
       {isFiltered && messages.length > 0 && loading.size === 0 && !window.isStopped &&
         window.ended.size < 2 && <span>Scroll for more</span>}
       {window.undecoded > 0 && <span>{count(window.undecoded)} could not be decoded</span>}
+      {window.untested > 0 && <span>{count(window.untested)} too large for a condition</span>}
       {unreadable.length > 0 && (
         <Skipped
           ranges={unreadable}

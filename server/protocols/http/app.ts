@@ -92,6 +92,8 @@ const PROTECTED_PATH = /^\/(v1\/(?!(session|sign-on|sign-on-callback)$)|metrics$
 const HEALTH_PATH = /^\/(live|ready)$/;
 /** The only route that streams its body line by line. */
 const LINE_STREAM_PATH = /^\/v1\/topics\/[^/]+\/messages$/;
+const LIVE_PATH = /^\/v1\/topics\/[^/]+\/messages\/live$/;
+const ENCODING_HEADERS: readonly string[] = ["Content-Encoding", "Transfer-Encoding"];
 const SESSION_PATH = "/v1/session";
 const METRICS_PATH = "/metrics";
 const METHODS = ["GET", "POST", "PUT", "PATCH", "DELETE"];
@@ -149,7 +151,9 @@ export function makeApp(deps: HttpDeps): App {
     // ⛔ A browser sends the console's cookie from other ports and subdomains too.
     if (origin !== null) req.raw.headers.delete("cookie");
     const rejection = await admit(context, origin !== null) ?? rejectionOfEncoding(req) ??
-      rejectionOfLines(req) ?? (isServed ? await rejectionOfJson(req) : null);
+      rejectionOfLines(req) ?? (isServed
+        ? await rejectionOfJson(req).catch((error) => error)
+        : null);
     if (isServed) {
       const { access, connection: { meter } } = context.env.session.client;
       meter.setName("http", req.header("walrus-client-id") ?? "", req.header("user-agent") ?? "");
@@ -216,6 +220,12 @@ function failureResponse(error: unknown, context: Context<AppEnv>): Response {
   if (code !== "unknownKey" && code !== "topicExists") {
     context.env.session.client.connection.meter.onError(`${status}: ${detail}`);
   }
+  // An `EventSource` reconnects only after status 200.
+  const { req } = context;
+  if (status === 503 && LIVE_PATH.test(req.path) && req.header("accept") === "text/event-stream") {
+    const headers = { "content-type": "text/event-stream" };
+    return new Response(`retry: 1000\n: ${JSON.stringify(detail)}\n\n`, { headers });
+  }
   const response = problemResponse(error);
   if (response.status === 401 && BEARER.test(context.req.header("authorization") ?? "")) {
     response.headers.set("www-authenticate", 'Bearer error="invalid_token"');
@@ -238,11 +248,13 @@ export function openApiOf(app: App): ReturnType<App["getOpenAPI31Document"]> {
  * undecoded.
  */
 function rejectionOfEncoding(request: HonoRequest): HttpError | null {
-  const encoding = request.header("content-encoding") ?? "";
-  const isPlain = encoding === "" || encoding.toLowerCase() === "identity";
-  if (isPlain || !hasBody(request)) return null;
-  const detail = `unsupported Content-Encoding ${encoding}: send the body uncompressed`;
-  return new HttpError(415, "unsupportedEncoding", detail);
+  for (const name of hasBody(request) ? ENCODING_HEADERS : []) {
+    const encoding = request.header(name) ?? "";
+    if (/^(|identity|chunked)$/i.test(encoding)) continue;
+    const detail = `unsupported ${name} ${encoding}: send the body uncompressed`;
+    return new HttpError(415, "unsupportedEncoding", detail);
+  }
+  return null;
 }
 
 /**

@@ -17,6 +17,7 @@
  * @module
  */
 
+import { isUtf8 } from "node:buffer";
 import type { IncomingMessage } from "node:http";
 import { type HttpError, invalidRequest } from "./common/problems.ts";
 
@@ -30,6 +31,7 @@ const DOT_SEGMENT = /\/(\.|%2e){1,2}(\/|$)/i;
 const ESCAPED_PARENT = /(\/|%2f|%5c)(\.|%2e){2}(\/|%2f|%5c|$)/i;
 /** The escape of a digit or an ASCII letter. */
 const NEEDLESS_ESCAPE = /%(3\d|[46][1-9a-f]|[57][\da])/i;
+const NON_ASCII_ESCAPES = /(%[89a-f][\da-f])+/gi;
 /** A key may consist of any bytes, and a client may escape them all. */
 const KEY_OF_LOOKUP = /(?<=^\/v1\/topics\/[^/]+\/keys\/).*/;
 /** With two of these, the proxy and the node could each pick another one. */
@@ -66,6 +68,10 @@ function problemOfTarget(target: string): string | null {
   const [path] = target.split("?", 1) as [string];
   if (!path.startsWith("/")) return "it must start with a slash";
   if (target.includes("#")) return "escape # as %23";
+  // The router would pass such escapes on as they are.
+  if (target.slice(path.length).match(NON_ASCII_ESCAPES)?.some(isInvalidUtf8)) {
+    return "its query is not valid UTF-8: escape the text's UTF-8 bytes";
+  }
   if (/[\\\s]/.test(path)) return "escape backslashes and white space";
   if (DOT_SEGMENT.test(path) || ESCAPED_PARENT.test(path)) {
     return "it must not contain the segment . or .., so send such a name with encoding=base64url";
@@ -73,6 +79,10 @@ function problemOfTarget(target: string): string | null {
   const hasNeedlessEscape = path.includes("%") &&
     NEEDLESS_ESCAPE.test(path.replace(KEY_OF_LOOKUP, ""));
   return hasNeedlessEscape ? "don't escape letters and digits" : null;
+}
+
+function isInvalidUtf8(escapes: string): boolean {
+  return !isUtf8(Uint8Array.fromHex(escapes.replaceAll("%", "")));
 }
 
 /** `rawHeaders` has names and values in turns. */

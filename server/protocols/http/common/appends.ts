@@ -86,6 +86,7 @@ export async function appendMessages(
   const routed: RoutedMessage[] = [];
   const keyBytes = idempotencyKey === undefined ? null : new TextEncoder().encode(idempotencyKey);
   for (const [index, { headers, key, partition, value }] of messages.entries()) {
+    if (clock.scheduler.isTimeUp) await clock.scheduler.next("request");
     validateHeaders(headers, { dateMs: timestampMs, index });
     // A retry may arrive on another connection and must choose the same partition.
     const name = await partitionFor(deps, topic, { key: key ?? keyBytes, partition });
@@ -548,6 +549,8 @@ export async function partitionFor(
     return await broker.partitions.forKey(topic, { key, connection });
   }
   const name = await writablePartition(broker, { topic, index: partition });
+  // A description costs as much as the topic has partitions.
+  if (broker.partitions.isKnown(name)) return name;
   const found = await broker.describeTopic(topic);
   if (found === null) throw new UnknownTopicError(topic);
   if (found.partitions[partition] === undefined) throw new UnknownTopicError(name);

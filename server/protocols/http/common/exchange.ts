@@ -8,10 +8,11 @@
 
 import type { HonoRequest } from "hono";
 import type { RequestBody } from "./request_body.ts";
+import { BINARY_FORM, invalidRequest } from "./problems.ts";
 
 /** The shared abort reason. Without it, each abort would create an error with a stack trace. */
 const REQUEST_ENDED = Object.freeze(new DOMException("The request has ended.", "AbortError"));
-const DECODER = new TextDecoder();
+const DECODER = new TextDecoder("utf-8", { fatal: true });
 
 /** A request's method, URL and headers. Both a `Request` and a {@link LazyRequest} have them. */
 export interface RequestHead {
@@ -94,8 +95,14 @@ export class LazyRequest {
     return hasBody(this) ? (await this.#body.readAll()).buffer : new ArrayBuffer(0);
   }
 
+  /** @throws {HttpError} for invalid UTF-8. */
   async text(): Promise<string> {
-    return hasBody(this) ? DECODER.decode(await this.#body.readAll()) : "";
+    const bytes = hasBody(this) ? await this.#body.readAll() : undefined;
+    try {
+      return DECODER.decode(bytes);
+    } catch {
+      throw invalidRequest(`the body is not valid UTF-8: convert it, or send ${BINARY_FORM}`);
+    }
   }
 
   /** Called when the response is sent, or the client has disconnected. */

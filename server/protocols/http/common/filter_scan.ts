@@ -13,7 +13,7 @@ import {
   type MessageReader,
   UNHELD_BYTES_MAX,
 } from "../../../records/mod.ts";
-import type { MessageFilter } from "./message_filter.ts";
+import type { MessageFilter, Verdict } from "./message_filter.ts";
 
 /** Cost of searching a message, relative to decompressing it. */
 const FILTER_COST = 4;
@@ -64,7 +64,7 @@ export class FilterScan {
   }
 
   /** Whether the reader's current message matches the filter. */
-  matches(reader: MessageReader): boolean | Promise<boolean> {
+  matches(reader: MessageReader): Verdict | Promise<Verdict> {
     const { sizeBytes } = reader;
     const steps = this.#filter(reader.message());
     if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);
@@ -86,7 +86,7 @@ export class FilterScan {
     if (this.#holdsLock) this.#decompression.endHold();
   }
 
-  async #inTurns(steps: ReturnType<MessageFilter>): Promise<boolean> {
+  async #inTurns(steps: ReturnType<MessageFilter>): Promise<Verdict> {
     const scheduler = this.#scheduler;
     this.isOver = true;
     for (;;) {

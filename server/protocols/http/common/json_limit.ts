@@ -25,12 +25,18 @@ const COMMA = 0x2c;
 const OPENING_BRACKET = 0x5b;
 const OPENING_BRACE = 0x7b;
 
+/** Whether the body is JSON to parse. With `raw=true`, it is the value of a message instead. */
+export function hasJsonBody(request: Pick<HonoRequest, "header" | "query">): boolean {
+  return mediaTypeOf(request.header("content-type")) === JSON_TYPE &&
+    request.query("raw") !== "true";
+}
+
 /**
  * Returns an error if the body has too many values, or `null`. It reads the body, so authenticate
  * the client first.
  */
 export async function rejectionOfJson(request: HonoRequest): Promise<HttpError | null> {
-  if (mediaTypeOf(request.header("content-type")) !== JSON_TYPE) return null;
+  if (!hasJsonBody(request)) return null;
   const valuesMax = /\/(messages|transactions)$/.test(request.path)
     ? MESSAGES_VALUES_MAX
     : /\/(heartbeat|offsets|trim)$/.test(request.path)

@@ -17,7 +17,7 @@ import {
 import type { FetchedMessages } from "../../../partitions/mod.ts";
 import { WouldBlockError } from "../../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
-import type { FilteredMessage, MessageFilter } from "./message_filter.ts";
+import type { FilteredMessage, MessageFilter, Verdict } from "./message_filter.ts";
 import { type LargeValueSink, type Message, messageJson } from "./message_json.ts";
 import type { TrimmedRange, UnreadableRange } from "./schemas.ts";
 import type { MessageDecoder } from "./schema_conversion.ts";
@@ -100,6 +100,8 @@ export interface ReadMessage {
   readonly trimmed?: TrimmedRange;
   /** Whether it has a schema id, but could not be decoded. */
   readonly isUndecoded?: boolean;
+  /** Whether its JSON is too large for the filter's conditions. */
+  readonly isUntested?: boolean;
 }
 
 /** A buffered message. */
@@ -460,7 +462,7 @@ class PartitionSource {
             continue;
           }
           const result = scan?.matches(reader) ?? true;
-          const matches = typeof result === "boolean" ? result : await result;
+          const matches = result instanceof Promise ? await result : result;
           const isLarge = !allowsLarge && sizeBytes > this.#maxBytes;
           messages.push(this.#convert(reader, { isLarge, matches }));
           if (scan?.isOver) break;
@@ -509,9 +511,8 @@ class PartitionSource {
         if ((key?.error ?? value?.error) !== undefined) {
           messages[index] = { ...messages[index]!, isUndecoded: true };
         }
-        if (step?.value === false) {
-          continue;
-        }
+        if (step?.value === "untested") messages[index] = { ...messages[index]!, isUntested: true };
+        if (step !== undefined && step.value !== true) continue;
         const sizeBytes = rawBytes + JSON.stringify(decoded).length;
         const isLarge = !allowsLarge && sizeBytes > maxBytes;
         const found = isLarge
@@ -528,11 +529,11 @@ class PartitionSource {
   /** Converts the reader's current message. */
   #convert(
     reader: MessageReader,
-    { isLarge, matches }: { isLarge: boolean; matches: boolean },
+    { isLarge, matches }: { isLarge: boolean; matches: Verdict },
   ): ReadyMessage {
     const { offset, sizeBytes, timestampMs } = reader;
     const endOffset = offset + 1;
-    if (!matches) {
+    if (matches !== true) {
       return {
         offset,
         endOffset,
@@ -541,6 +542,7 @@ class PartitionSource {
         sizeBytes: 0,
         found: null,
         isLarge: false,
+        isUntested: matches === "untested",
       };
     }
     const found = isLarge

@@ -21,19 +21,24 @@ import { characterStart, type DecodedParts, timeMsOf } from "./message_json.ts";
 /** A message. Searches and field conditions apply to its decoded JSON instead of its bytes. */
 export type FilteredMessage = Message & { decoded?: DecodedParts };
 
-/** Tests whether a message matches. Each step of the generator takes bounded time. */
-export type MessageFilter = (message: FilteredMessage) => Generator<void, boolean, void>;
+/** Whether a message matches. `untested`: its JSON is too large for a condition. */
+export type Verdict = boolean | "untested";
 
-/** A condition such as `user.id=42`. */
-export const CONDITION = /^([^=!<>]+)(=|!=|<=|>=|<|>)(.*)$/s;
+/** Tests a message. Each step of the generator takes bounded time. */
+export type MessageFilter = (message: FilteredMessage) => Generator<void, Verdict, void>;
+
+/** A condition such as `user.id=42`. Other languages' `<>`, `=~`, `=>1` and `===` are errors. */
+export const CONDITION = /^([^=!<>]+)(?!<>|=~|=[<>] *-?\d|[=!]==)(==?|!=|<=|>=|<|>)(.*)$/s;
+/** An escape of JSON, or the start of one that a chunk's end has cut. */
+const ESCAPE = /\\(?:u[\da-fA-F]{4}|["\\/bfnrt]|(u[\da-fA-F]{0,3}$|$))/g;
 /**
- * Maximum number of values in filtered JSON. Larger documents match no condition. Parsing 16 MB of
+ * Maximum number of values in filtered JSON. Larger documents are untested. Parsing 16 MB of
  * values can block the event loop for seconds and trigger a failover.
  */
 const VALUES_MAX = 100_000;
 /**
- * Maximum size of filtered JSON, in bytes, because parsing is a single step. Larger documents match
- * no condition.
+ * Maximum size of filtered JSON, in bytes, because parsing is a single step. Larger documents are
+ * untested.
  */
 const JSON_BYTES_MAX = 4 * 1024 * 1024;
 /** Bytes searched per step. */
@@ -86,8 +91,16 @@ export function filterOf(
     if (matchesText !== null && !(yield* matchesText(message))) return false;
     if (conditions.length === 0) return true;
     const { decoded, value } = message;
-    const isParsable = value !== null && value.length <= JSON_BYTES_MAX;
-    const json = parseJson(decoded?.value?.json ?? (isParsable ? DECODER.decode(value) : ""));
+    const isTooLong = decoded?.value?.json === undefined && (value?.length ?? 0) > JSON_BYTES_MAX;
+    const text = decoded?.value?.json ??
+      DECODER.decode(value?.subarray(0, isTooLong ? STEP_BYTES : undefined));
+    // This rejects most other values without the cost of an exception.
+    if (!/^\s*[[{]/.test(text)) return false;
+    // Each value takes at least one character.
+    if (isTooLong || (text.length > VALUES_MAX && hasMoreValues(text, VALUES_MAX))) {
+      return "untested";
+    }
+    const json = parseJson(text);
     for (const condition of conditions) {
       yield;
       if (!condition(json)) return false;
@@ -127,48 +140,68 @@ function parseHeaderCondition(text: string): (message: FilteredMessage) => boole
   return ({ headers }) => headers.some(({ name, value }) => name === wanted && isValue(value));
 }
 
-/** Searches text or UTF-8 bytes for a case-folded string. */
+/** Searches text or UTF-8 bytes for a case-folded string, as stored and without JSON's escapes. */
 function* contains(
   content: Uint8Array | string | null,
   search: LinearSearch,
 ): Generator<void, boolean, void> {
   if (content === null) return false;
-  if (typeof content === "string" && content.length <= STEP_BYTES) {
-    return search.scan(foldCase(content), 0) === search.length;
-  }
-  const bytes = typeof content === "string" ? new TextEncoder().encode(content) : content;
-  for (let start = 0, matched = 0;; yield) {
-    const end = characterStart(bytes, start + STEP_BYTES);
-    matched = search.scan(foldCase(CHUNK_DECODER.decode(bytes.subarray(start, end))), matched);
-    if (matched === search.length) return true;
-    if (end >= bytes.length) return false;
+  const whole = typeof content === "string" && content.length > STEP_BYTES
+    ? new TextEncoder().encode(content)
+    : content;
+  for (let start = 0, stored = 0, shown = 0, cut = "";; yield) {
+    const end = typeof whole === "string" ? Infinity : characterStart(whole, start + STEP_BYTES);
+    const text = typeof whole === "string"
+      ? whole
+      : CHUNK_DECODER.decode(whole.subarray(start, end));
+    const differs = shown !== stored || cut !== "" || text.includes("\\");
+    stored = search.scan(foldCase(text), stored);
+    if (differs) {
+      const escaped = cut + text;
+      cut = "";
+      const plain = escaped.replace(ESCAPE, (escape, rest?: string) => {
+        if (rest === undefined) return JSON.parse(`"${escape}"`);
+        cut = escape;
+        return "";
+      });
+      shown = search.scan(foldCase(plain), shown);
+    } else shown = stored;
+    if (stored === search.length || shown === search.length) return true;
+    if (end >= whole.length) return false;
     start = end;
   }
 }
 
 /**
- * Folds case. Final sigma is normalized, because it depends on the next letter, which may be in the
- * next chunk.
+ * Folds case, and composes accents. Upper case turns ß into SS. Final sigma is normalized, because
+ * it depends on the next letter, which may be in the next chunk. İ would keep its dot.
  */
 function foldCase(text: string): string {
-  return text.toLowerCase().replaceAll("ς", "σ");
+  const lower = text.toLowerCase();
+  if (!/\P{ASCII}/u.test(lower)) return lower;
+  return lower.toUpperCase().toLowerCase().replaceAll("ς", "σ").replaceAll("i\u0307", "i")
+    .normalize();
 }
 
 function parseCondition(text: string): (json: unknown) => boolean {
-  const [, path = "", operator = "", operand = ""] = CONDITION.exec(text)!;
+  const [, path = "", operator = "", written = ""] = CONDITION.exec(text)!;
+  const operand = written.trim().replace(/^(["'])(.*)\1$/s, "$2");
   const keys = path.trim().split(".");
-  const number = decimalFrom(operand.trim());
+  const number = decimalFrom(operand);
   /**
-   * Compares numbers with numbers, and strings (such as times) with strings. Returns `null` for
-   * other types.
+   * Compares numbers with numbers, also those in strings, and other strings (such as times) with
+   * strings. Returns `null` for other types.
    */
   const compare = (value: unknown): number | null => {
     const isNumber = typeof value === "number" || value instanceof ExactNumber;
-    if (isNumber) return number && compareDecimals(decimalFrom(`${value}`)!, number);
-    if (typeof value !== "string" || number !== null) return null;
-    return value < operand ? -1 : Number(value > operand);
+    if (!isNumber && typeof value !== "string") return null;
+    if (!isNumber && number === null) return value < operand ? -1 : Number(value > operand);
+    const own = decimalFrom(`${value}`);
+    return own && number && compareDecimals(own, number);
   };
-  const isEqual = (value: unknown) => compare(value) === 0 || textOf(value) === operand;
+  // Strings are equal only as text, because "1.10" may be a version.
+  const isEqual = (value: unknown) =>
+    (typeof value !== "string" && compare(value) === 0) || textOf(value) === operand;
   const isInOrder = (value: unknown) => {
     const order = compare(value);
     if (order === null) return false;
@@ -178,7 +211,7 @@ function parseCondition(text: string): (json: unknown) => boolean {
   return (json) => {
     const values = valuesAt(json, keys, { includesElements: true });
     if (operator === "!=") return values.length > 0 && !values.some(isEqual);
-    return values.some(operator === "=" ? isEqual : isInOrder);
+    return values.some(operator.startsWith("=") ? isEqual : isInOrder);
   };
 }
 
@@ -193,10 +226,6 @@ function textOf(value: unknown): string | undefined {
 }
 
 function parseJson(text: string): unknown {
-  // This rejects most non-JSON values without the cost of an exception.
-  if (!/^\s*[[{"\d\-tfn]/.test(text)) return undefined;
-  // Each value takes at least one character.
-  if (text.length > VALUES_MAX && hasMoreValues(text, VALUES_MAX)) return undefined;
   try {
     return parseExactJson(text);
   } catch {

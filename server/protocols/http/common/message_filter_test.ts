@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { filterOf, type FilterQuery } from "./message_filter.ts";
+import { CONDITION, filterOf, type FilterQuery, type Verdict } from "./message_filter.ts";
 
 const ENCODER = new TextEncoder();
 
@@ -9,7 +9,7 @@ function fits(
   query: FilterQuery,
   value: Data,
   { headers = {}, key = null }: { headers?: Record<string, Data>; key?: Data } = {},
-): boolean {
+): Verdict {
   const bytesOf = (data: Data) => typeof data === "string" ? ENCODER.encode(data) : data;
   const steps = filterOf(query)!({
     offset: 0,
@@ -92,8 +92,8 @@ Deno.test("filterOf() compares decimals exactly, regardless of notation", () => 
 Deno.test("filterOf() doesn't parse values that would block the event loop", () => {
   const long = (count: number) => `{"a":1,"b":[${"[],".repeat(count)}0]}`;
   assert.equal(fits({ field: ["a=1"] }, long(40_000)), true);
-  assert.equal(fits({ field: ["a=1"] }, long(60_000)), false);
-  assert.equal(fits({ field: ["a=1"] }, `{"a":1,"b":"${"x".repeat(5_000_000)}"}`), false);
+  assert.equal(fits({ field: ["a=1"] }, long(60_000)), "untested");
+  assert.equal(fits({ field: ["a=1"] }, `{"a":1,"b":"${"x".repeat(5_000_000)}"}`), "untested");
 });
 
 Deno.test("filterOf() matches a substring that spans two steps, even if a character is split", () => {
@@ -139,7 +139,7 @@ Deno.test("filterOf() matches headers by name, value or substring", () => {
   }
 });
 
-Deno.test("filterOf() tests a bounded number of array elements", () => {
+Deno.test("filterOf() tests all array elements", () => {
   const value = JSON.stringify({
     items: [{ sku: "S1", length: 5 }, { sku: "S2", tags: ["new"] }],
     ids: Array.from({ length: 10_001 }, (_, id) => id),
@@ -152,12 +152,44 @@ Deno.test("filterOf() tests a bounded number of array elements", () => {
       "items.tags=new",
       "items.length>4",
       "items.length=2",
-      "ids=9999",
+      "ids=10000",
     ]
   ) {
     assert.equal(fits({ field: [field] }, value), true, field);
   }
-  for (const field of ["items.0.sku=S2", "items.2.sku=S2", "items.sku!=S1", "ids=10000"]) {
+  for (const field of ["items.0.sku=S2", "items.2.sku=S2", "items.sku!=S1"]) {
     assert.equal(fits({ field: [field] }, value), false, field);
+  }
+});
+
+Deno.test("filterOf() finds text as it is shown, also where a step cuts an escape", () => {
+  const cases = {
+    "Zürich": String.raw`"Z\u00fcrich"`,
+    "🚢/a": String.raw`"\ud83d\udea2\/a"`,
+    "C:\\temp": String.raw`"C:\\temp"`,
+    "C:\\new": String.raw`C:\new`,
+    "istanbul": "İstanbul",
+    "straße": "STRASSE",
+  };
+  for (const [search, stored] of Object.entries(cases)) {
+    for (const before of [0, ...Array.from({ length: 18 }, (_, back) => 65_536 - back)]) {
+      assert.equal(fits({ search }, "x".repeat(before) + stored), true, `${search} ${before}`);
+    }
+  }
+  assert.equal(fits({ search: "café" }, "CAFE\u0301"), true);
+  assert.equal(fits({ search: "cafe" }, "café"), false);
+});
+
+Deno.test("filterOf() reads the usual spellings of a condition, and names with dots", () => {
+  const value = '{"status":"paid","amount":"120.50","log.level":"error","a":{"b.c":[{"d":" x"}]}}';
+  const matching = ['status="paid"', "status==paid", "status = 'paid'", "amount>100"];
+  for (const field of [...matching, "log.level=error", 'a.b.c.d=" x"']) {
+    assert.equal(fits({ field: [field] }, value), true, field);
+  }
+  for (const field of ["status != paid", "amount<=100", "amount=120.5", "status>1", "log=error"]) {
+    assert.equal(fits({ field: [field] }, value), false, field);
+  }
+  for (const field of ["a<>1", "a=~x", "a=>1", "a===1", "a!==1"]) {
+    assert.doesNotMatch(field, CONDITION);
   }
 });

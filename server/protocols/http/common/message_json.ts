@@ -9,6 +9,7 @@ import type { Message as StoredMessage } from "../../../records/mod.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import { z } from "@hono/zod-openapi";
 import { count, listOf, only, PARTITION_MAX, time } from "./schemas.ts";
+import { BINARY_FORM } from "./problems.ts";
 
 /**
  * Check the length separately. A repeated regex group would overflow the stack on a few megabytes.
@@ -16,8 +17,13 @@ import { count, listOf, only, PARTITION_MAX, time } from "./schemas.ts";
 const base64 = z.string().regex(/^[A-Za-z\d+/]*={0,2}$/)
   .refine((text) => text.length % 4 === 0, "base64 length must be a multiple of 4");
 
+const text = z.string().refine(
+  (each) => each.isWellFormed(),
+  `the string has half of a surrogate pair: cut text between characters, or send ${BINARY_FORM}`,
+);
+
 /** Bytes, as a string if they are valid UTF-8 and otherwise in Base64. */
-export const Bytes = z.union([z.string(), only({ base64 })])
+export const Bytes = z.union([text, only({ base64 })])
   .describe("A UTF-8 string, or binary data as `{base64}`")
   .openapi("Bytes");
 export type Bytes = z.infer<typeof Bytes>;
@@ -49,15 +55,19 @@ export const Message = z.object({
 }).openapi("Message");
 export type Message = z.infer<typeof Message>;
 
+const ZONE = /:.*(Z|[+-]\d\d(:?\d\d)?)$/i;
+
 /** A message to append. */
 export const NewMessage = only({
   value: Bytes.nullable(),
   key: Bytes.nullable().optional().describe("Messages with the same key stay in order"),
-  headers: listOf(only({ name: z.string(), value: Bytes.nullable() })).optional(),
+  headers: listOf(only({ name: text, value: Bytes.nullable() })).optional(),
   partition: count.max(PARTITION_MAX).optional().describe("Default: chosen by key"),
-  timestamp: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" })
-    .refine((time) => Date.parse(time) >= 0, "must not be before 1970").nullable().optional()
-    .describe("Default: now"),
+  timestamp: z.string().refine((time) => ZONE.test(time) && !Number.isNaN(timeMsOf(time)), {
+    error: "expected a time such as 2026-12-20T22:50:00Z",
+    abort: true,
+  }).refine((time) => timeMsOf(time) >= 0, "must not be before 1970").nullable().optional()
+    .describe("ISO 8601 with a zone. Default: now"),
 }).openapi("NewMessage");
 export type NewMessage = z.infer<typeof NewMessage>;
 
@@ -131,7 +141,8 @@ export function timeText(timeMs: number): string | null {
  */
 export function timeMsOf(text: string): number {
   if (/^\d{1,16}$/.test(text)) return Number(text);
-  return parseIsoTime(text, "utc");
+  // In a query, an unescaped plus sign arrives as a space.
+  return parseIsoTime(text.replace(/(?<=:[\d.,]+) (?=\d\d(:?\d\d)?$)/, "+"), "utc");
 }
 
 /**
@@ -146,7 +157,7 @@ export function messageOf(
     value: bytesOf(value),
     headers: headers.map(({ name, value }) => ({ name, value: bytesOf(value) })),
     ...(partition !== undefined && { partition }),
-    ...(timestamp !== null && { timestampMs: Date.parse(timestamp) }),
+    ...(timestamp !== null && { timestampMs: timeMsOf(timestamp) }),
   };
 }
 

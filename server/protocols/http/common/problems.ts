@@ -8,6 +8,7 @@ import { STATUS_CODES } from "node:http";
 import { type ErrorCode, errorCodeOf, wireMessage } from "../../../common/mod.ts";
 import { GroupError, type GroupProblem } from "../../../features/groups/mod.ts";
 import { z } from "@hono/zod-openapi";
+import { TooManyHeadersError } from "../../../records/record_batch.ts";
 
 /** Problem details (RFC 9457). `code` is stable, and `detail` is human-readable. */
 export const Problem = z.object({
@@ -77,6 +78,9 @@ const GROUP_STATUSES: Partial<Record<GroupProblem, number>> = {
 /** The media type of {@link problemResponse}. */
 export const PROBLEM_TYPE = "application/problem+json";
 
+/** Ends the advice for text that UTF-8 can't represent. */
+export const BINARY_FORM = 'the bytes in JSON as {"base64": "..."}';
+
 /** An HTTP-specific error with an explicit status. */
 export class HttpError extends Error {
   override readonly name = "HttpError";
@@ -117,7 +121,7 @@ function classify(error: unknown): { code: string; status: number } {
   if (error instanceof GroupError) {
     return { code: error.problem, status: GROUP_STATUSES[error.problem] ?? 409 };
   }
-  const code = httpCodeOf(errorCodeOf(error));
+  const code = error instanceof TooManyHeadersError ? "tooLarge" : httpCodeOf(errorCodeOf(error));
   return { code, status: STATUSES[code] };
 }
 

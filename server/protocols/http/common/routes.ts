@@ -19,6 +19,7 @@ import { decodeName, freeNameOf, NameEncoding } from "./path_names.ts";
 import { HttpError, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
 import { BYTES_TYPE, JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 import { UNSTABLE } from "./schemas.ts";
+import { hasJsonBody } from "./json_limit.ts";
 
 /** The context of a handler. */
 export interface AppEnv {
@@ -214,7 +215,7 @@ async function readJson(
   { isRequired, jsonSchema }: { isRequired: boolean; jsonSchema: z.ZodType },
 ): Promise<unknown> {
   const type = mediaTypeOf(request.header("content-type"));
-  if (type === JSON_TYPE) return validate(jsonSchema, parseJson(await request.text()));
+  if (hasJsonBody(request)) return validate(jsonSchema, parseJson(await request.text()));
   if (!isRequired) return undefined;
   if (type === "" && (await request.arrayBuffer()).byteLength === 0) {
     return validate(jsonSchema, {});
@@ -222,11 +223,20 @@ async function readJson(
   throw new HttpError(415, "invalidRequest", `expected Content-Type: ${JSON_TYPE}`);
 }
 
+/** Number of characters before an unexpected one that V8 quotes. */
+const QUOTED_BEFORE_CHARS = 10;
+
 function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
-  } catch {
-    throw invalidRequest("Malformed JSON in request body");
+  } catch (error) {
+    // ⛔ The parser's message quotes the body, which may have a password.
+    const { message } = error as SyntaxError;
+    const [, before, quoted] = /^Unexpected token .*?, (\.{3})?"(.*)"/s.exec(message) ?? [];
+    const position = quoted === undefined
+      ? /at position (\d+)/.exec(message)?.[1] ?? text.length
+      : text.indexOf(quoted) + (before ? QUOTED_BEFORE_CHARS : 0);
+    throw invalidRequest(`Malformed JSON in request body, near position ${position}`);
   }
 }
 

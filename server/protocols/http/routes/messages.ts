@@ -22,7 +22,7 @@ import {
   type StartQuery,
 } from "../common/page_cursor.ts";
 import { invalidRequest } from "../common/problems.ts";
-import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "../common/request_body.ts";
+import { LINES_TYPE, mediaTypeOf } from "../common/request_body.ts";
 import { jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";
 import { requireTopic } from "../common/topic_lookup.ts";
 import {
@@ -79,6 +79,9 @@ export const MessagePage = z.object({
   undecoded: count.optional().describe(
     "Number of scanned messages that have a schema id, but could not be decoded",
   ),
+  untested: count.optional().describe(
+    "Number of scanned messages whose JSON is too large for `field`",
+  ),
 }).openapi("MessagePage");
 export type MessagePage = z.infer<typeof MessagePage>;
 
@@ -122,8 +125,8 @@ const selection = {
   field: conditions(CONDITION, "expected a condition such as user.id=42 or latency>100")
     .describe(
       "A condition on JSON values, such as `user.id=42` or `latency>100`. " +
-        "In an array, `items.0.sku` tests one element, and `items.sku` the first 10,000. " +
-        "Values with more than 4 MiB or 100,000 elements never match",
+        "In an array, `items.0.sku` tests one element, and `items.sku` all. " +
+        "Values with more than 4 MiB or 100,000 elements count as `untested`",
     ),
 };
 
@@ -203,7 +206,11 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       "the unparsed value of one message, and is stored as it arrives. " +
       "A body of any other type is the raw value of one message.",
     params: TopicPath,
-    query: AppendQuery.extend(ENCODE_QUERY),
+    query: AppendQuery.extend({
+      ...ENCODE_QUERY,
+      raw: z.enum(["true", "false"]).optional()
+        .describe("Store the body as the value of one message, although its type is JSON"),
+    }),
     headers: AppendHeaders,
     body: {
       content: {
@@ -235,7 +242,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       };
       return await appendLines(deps, topic, { lines, onStored, partition });
     }
-    if (type !== JSON_TYPE) {
+    if (call.json === undefined) {
       const value = new Uint8Array(await req.arrayBuffer());
       const messages = await maybeEncode([{
         partition,
@@ -323,6 +330,7 @@ async function readPage(
   let isEnd = false;
   let scanned = 0;
   let undecoded = 0;
+  let untested = 0;
   while (
     messages.length + unreadable.length < count && bytes < bytesMax && clock.nowMs() < deadlineMs &&
     !closed.aborted
@@ -337,6 +345,7 @@ async function readPage(
     scanned += read.endOffset - read.offset;
     if (read.unreadable !== null) unreadable.push(read.unreadable);
     if (read.isUndecoded) undecoded++;
+    if (read.isUntested) untested++;
     if (read.found === null) continue;
     bytes += read.sizeBytes;
     messages.push(read.found);
@@ -352,5 +361,6 @@ async function readPage(
     isEnd,
     scanned,
     ...undecoded > 0 && { undecoded },
+    ...untested > 0 && { untested },
   };
 }

@@ -237,9 +237,7 @@ async function batchesOf(
   for (const [index, { topic, ...json }] of messages.entries()) {
     const { headers, key, partition, timestampMs = nowMs, value } = messageOf(json);
     validateHeaders(headers, { dateMs: nowMs, index });
-    // Skip repeated lookups, whose cost is linear in the topic's partition count.
-    const pinned = partition === undefined ? "" : partitionName(topic, partition);
-    const name = batches.has(pinned) ? pinned : await partitionFor(deps, topic, { key, partition });
+    const name = await partitionFor(deps, topic, { key, partition });
     const batch = batchOf(name, index);
     batch.writer.add({ offset: batch.count++, timestampMs, key, value, headers });
     routed.push({ key, value, partition: name, isPinned: partition !== undefined });
