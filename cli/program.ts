@@ -264,12 +264,8 @@ function makeJoinTokenCommand(output: Output): Command {
     .option("--data-dir <path>", "data directory of a cluster member", defaultDataDir())
     .addHelpText("after", JOIN_TOKEN_HELP)
     .action(async ({ dataDir }: { dataDir: string }) => {
-      const { newJoinToken } = await import("./serve/join_token.ts");
-      const nowMs = Date.now();
-      const token = await newJoinToken(dataDir, nowMs);
-      // The tokens of one second are equal, and each admits only one node.
-      await new Promise((resolve) => setTimeout(resolve, 1000 - nowMs % 1000));
-      output.out(`${token}\n`);
+      const { newUniqueJoinToken } = await import("./serve/join_token.ts");
+      output.out(`${await newUniqueJoinToken(dataDir)}\n`);
     });
 }
 

@@ -319,12 +319,21 @@ export class AccessControl {
   }
 
   /**
-   * Returns the caller of a session token, or `null` if the token is invalid.
+   * Returns the caller of a session token and a test for its logout, or `null` if it is invalid.
    * @throws {UnavailableError}
    */
-  async callerWithToken(token: string, nowMs: number): Promise<BrokerCaller | null> {
+  async callerWithToken(
+    token: string,
+    nowMs: number,
+  ): Promise<{ caller: BrokerCaller; isEnded: () => boolean } | null> {
     const session = await this.#sessionOf(token, nowMs);
-    if (session === null || isSessionEnded(this.#deps.sessions.state(), session)) return null;
+    if (session === null) return null;
+    const isEnded = () => isSessionEnded(this.#deps.sessions.state(), session);
+    const caller = isEnded() ? null : this.#callerOfSession(session);
+    return caller && { caller, isEnded };
+  }
+
+  #callerOfSession(session: VerifiedSession): BrokerCaller | null {
     if ("credential" in session) {
       const { credential, name } = session;
       return this.#ownerNamed(name)?.caller ?? this.callerOf(name, credential);

@@ -60,6 +60,7 @@ export class ClientAccess {
   certificateRefusal: string | null = null;
   readonly #deps: ClientAccessDeps;
   #caller: BrokerCaller;
+  #isSessionEnded: (() => boolean) | null = null;
   #cachedView: { readonly view: Broker; readonly audited: Broker } | null = null;
 
   constructor(deps: ClientAccessDeps) {
@@ -127,7 +128,7 @@ export class ClientAccess {
    * an open connection, which the listener then closes.
    */
   get mustLogIn(): boolean {
-    return this.#caller.mustLogIn;
+    return this.#caller.mustLogIn || this.#isSessionEnded?.() === true;
   }
 
   /** Whether authentication is disabled, because the cluster has no users and no password. */
@@ -239,8 +240,10 @@ export class ClientAccess {
    * @throws {UnavailableError} as {@link logIn} does.
    */
   async resume(token: string, nowMs: number): Promise<void> {
-    const caller = this.#unlessRemoteOwner(await this.#deps.control.callerWithToken(token, nowMs));
-    if (caller !== null) this.#setCaller(caller);
+    const session = await this.#deps.control.callerWithToken(token, nowMs);
+    if (session === null || this.#unlessRemoteOwner(session.caller) === null) return;
+    this.#setCaller(session.caller);
+    this.#isSessionEnded = session.isEnded;
   }
 
   /** Invalidates a session token on all nodes. @throws {UnavailableError} */

@@ -166,7 +166,7 @@ Deno.test("A join token admits one node", () =>
     const newToken = async () => ({
       WALRUS_JOIN_TOKEN: (await walrus(["join-token", `--data-dir=${folder}/1`])).out.trim(),
     });
-    const [token, next] = [await newToken(), await newToken()];
+    const [token, next] = await Promise.all([newToken(), newToken()]);
     await using second = await serve(`${folder}/2`, ["--node-id=2", first.join], token);
     assert.match(await second.stranger(), DENIED);
     const third = [`${folder}/3`, ["--node-id=3", second.join]] as const;

@@ -102,6 +102,7 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
       const body = [{ key: "a", value: "1" }, { key: "b", value: "2" }, { key: "a", value: "3" }];
       const headers = { "idempotency-key": "first order" };
       const first = await ask(one, messages, { body, headers });
+      await stream.text();
       const again = await ask(two, messages, { body, headers });
       assert.equal(first.status, 200);
       assert.deepEqual(again.json, first.json);
@@ -232,6 +233,10 @@ Deno.test("HTTP clients authenticate with Basic credentials or a session cookie"
       const origin = "http://evil.example";
       const foreign = await ask(port, topics, { body: {}, headers: { ...headers, origin } });
       assert.equal(foreign.status, 403);
+      await ask(port, topics, { body: { name: "watched" }, headers });
+      const url = `http://127.0.0.1:${port}${topics}/watched/messages/live`;
+      const stream = await fetch(url, { headers, signal: AbortSignal.timeout(60_000) });
+      assert.equal(stream.status, 200);
       const logout = await ask(port, session, { method: "DELETE", headers });
       assert.match(logout.headers.get("set-cookie")!, /^walrus-\d+=; .*Max-Age=0$/);
       assert.equal((await ask(port, topics, { headers })).status, 401);
