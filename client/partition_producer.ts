@@ -286,7 +286,7 @@ export class PartitionProducer {
     }
     this.#bumpEpoch();
     if (head.unknown !== null) {
-      const text = `${error.message} ${head.unknown.message}`;
+      const text = `${error.message.replace(/\.?$/, ".")} ${head.unknown.message}`;
       const unknown = error instanceof OutcomeUnknownError ? error : new OutcomeUnknownError(text);
       const results = sent.map((batch, i) => batch.unknown ?? early[i]);
       return this.#failAll(unknown, results);

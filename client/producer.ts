@@ -35,6 +35,8 @@ export interface ProducerDeps extends BatchSenderDeps {
 /** A new producer id, and the partitions of a topic. */
 export interface ProducerInit {
   readonly producerId: string;
+  /** Absent from a node of 0.6.2. */
+  readonly topicId?: string;
   readonly partitionCount: number;
   readonly leaders: readonly (number | null)[];
 }

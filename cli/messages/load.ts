@@ -62,6 +62,7 @@ export class Load {
   /** The last line of the overhang until it is verified, and then 0. */
   #unverifiedLine: number;
   #skippedCount = 0;
+  readonly #topicId: string | undefined;
   #init: ProducerInit;
   #initMs: number = performance.now();
   #partitionCount: number;
@@ -81,6 +82,8 @@ export class Load {
     this.#options = options;
     this.#sender = new BatchSender(deps);
     this.#init = init;
+    this.#topicId = overhang?.topicId ?? init.topicId;
+    this.#requireSameTopic();
     this.#seed = overhang?.seed ?? Number(init.producerId.slice(-6));
     this.#partitionCount = overhang?.partitionCount ?? init.partitionCount;
     this.#unverifiedLine = overhang?.lastLine ?? 0;
@@ -94,6 +97,7 @@ export class Load {
       const { deps, retry, topic } = this.#options;
       this.#init = await initProducer(topic, { ...deps, ...retry });
       this.#initMs = performance.now();
+      this.#requireSameTopic();
       for (const each of this.partitions) each?.setLeader(this.#init);
     }
     if (this.#unverifiedLine === 0 && this.#partitionCount !== this.#init.partitionCount) {
@@ -112,7 +116,7 @@ export class Load {
     this.#lastLine = line;
     this.#lastValue = fields[1]!;
     // The first line has failed. Its correction may belong to another partition.
-    if (line <= target.storedLine && this.#count > 1) this.#skippedCount++;
+    if (line <= target.storedLine && line > this.#options.resume.line + 1) this.#skippedCount++;
     else {
       const lengthBytes = recordBytesMax(fields);
       this.#pendingBytes += lengthBytes;
@@ -137,9 +141,10 @@ export class Load {
    * Waits for all outcomes. Returns `null` if all input is stored.
    *
    * @param stop Why the input was not read to its end, or `null`.
+   * @throws {FailureError} if the topic was re-created.
    */
   async finish(stop: LoadFailure | null): Promise<LoadFailure & { resume: ResumePoint } | null> {
-    const { resume, topic } = this.#options;
+    const { deps, resume, topic } = this.#options;
     if (this.#unverifiedLine > 0) {
       return { ...stop ?? { line: this.#lastLine, error: changedInputError() }, resume };
     }
@@ -147,6 +152,11 @@ export class Load {
     await this.#awaitPending(0);
     const all = this.partitions.filter((each) => each !== undefined);
     const failures = all.flatMap(({ failure }) => failure ?? []);
+    if (this.#count > 1 && failures.length === 0) {
+      // The lines are stored, even if no node responds any more.
+      this.#init = await initProducer(topic, { ...deps, timeoutMs: 0 }).catch(() => this.#init);
+    }
+    this.#requireSameTopic();
     if (failures.length === 0) {
       const line = Math.max(resume.line, (stop?.line ?? 0) - 1);
       return stop && { ...stop, resume: { line, overhang: null } };
@@ -158,6 +168,7 @@ export class Load {
     const failedCount = failures.reduce((sum, { count }) => sum + count, 0);
     const overhang = {
       topic,
+      topicId: this.#topicId,
       seed: this.#seed,
       partitionCount: this.#partitionCount,
       lastLine: this.#lastLine,
@@ -167,6 +178,15 @@ export class Load {
       partitions,
     };
     return { ...first, resume: { line, overhang: partitions.length > 0 ? overhang : null } };
+  }
+
+  #requireSameTopic(): void {
+    const { topicId = this.#topicId } = this.#init;
+    if (topicId === (this.#topicId ?? topicId)) return;
+    throw new FailureError(
+      `The topic ${this.#options.topic} was deleted and created again, so it lacks the first lines: ` +
+        "create it once more, and load all lines without --resume.",
+    );
   }
 
   #partitionOf(line: number, key: Uint8Array | null, own: number | undefined): number {

@@ -193,12 +193,13 @@ class Feeder {
       }
       this.#lines.finish();
       await this.#addLines();
-      if (isSingle || this.#nextLine >= firstLine) return null;
-      throw new FailureError(`the input ends after ${counted(this.#lines.number, "line")}`);
     } catch (error) {
       chunks.return?.().catch(() => {});
       return { line: this.#nextLine, error: error as Error };
     }
+    if (isSingle || this.#nextLine >= firstLine) return null;
+    const lines = counted(this.#lines.number, "line");
+    throw new FailureError(`The input ends after ${lines}, before the line of --resume.`);
   }
 
   /** Adds the complete lines that have been read. */

@@ -127,7 +127,7 @@ Deno.test("put refuses input that it can't store exactly, and stores nothing", (
       ["put t -f other", "a", /Expected one file/],
       ["put t -K :", "a", /key separator ":" is missing/],
       ["put t --key-field id", '{"id":{}}', /"id" has the value \{\}/],
-      ["put t --resume 3", "a\n", /the input ends after 1 line/],
+      ["put t --resume 3", "a\n", /The input ends after 1 line/],
       ["put t --resume 3.abc", "a\n", /Invalid --resume/],
       ["put t x -k M\ufffdller", undefined, /not valid UTF-8/],
       ["put t M\ufffdller", undefined, /not valid UTF-8/],
@@ -161,7 +161,11 @@ for (const partitions of [1, 4]) {
         assert.match(shifted.error, /the input or the flags differ/);
         assert.equal(adviceOf(shifted.error), adviceOf(failed.error));
       }
-      assert.equal((await cli(resume, jsonLines(rows))).code, 0);
+      // One run corrects the line, and the other makes it blank.
+      const lines = jsonLines(rows).split("\n");
+      if (partitions > 1) rows.splice(9999, 1);
+      const input = (partitions > 1 ? lines.with(9999, "") : lines).join("\n");
+      assert.equal((await cli(resume, input)).code, 0);
       const stored = Object.groupBy(await pairs(client, "t"), ([key]) => key!);
       assert.deepEqual(
         stored,
@@ -190,4 +194,16 @@ Deno.test("put refuses to repeat unconfirmed batches that the nodes may have for
       0,
     ]]);
     assert.equal((await cli(`put t ${adviceOf(error)}`, "\n")).out, "OK 1\n");
+  }));
+
+Deno.test("put refuses to resume into a topic that was re-created", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t", { partitions: 2 });
+    const rows = [{ partition: 0, text: "a", timestamp_ms: 1e14 }, { partition: 1, text: "b" }];
+    const { error } = await cli("put t --json", jsonLines(rows));
+    await client.deleteTopic("t");
+    await client.createTopic("t", { partitions: 2 });
+    const resumed = await cli(`put t --json ${adviceOf(error)}`, jsonLines(rows));
+    assert.match(resumed.error, /deleted and created again/);
+    assert.deepEqual(await pairs(client, "t"), []);
   }));

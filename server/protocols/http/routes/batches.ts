@@ -56,6 +56,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     response: jsonOf(
       z.object({
         producerId: z.string().describe("Up to 19 digits"),
+        topicId: z.string(),
         partitionCount: count,
         leaders: z.array(count.nullable()).describe(
           "The leader of each partition; null if it is unavailable",
@@ -65,8 +66,10 @@ export const BATCH_ROUTES: readonly Route[] = [
     ),
   }, async ({ broker, params: { topic } }) => {
     await broker.partitions.forKey(topic, { key: null, connection: 0 });
-    const leaders = (await requireTopic(broker, topic)).partitions.map(({ leader }) => leader);
-    return { producerId: `${broker.newProducerId()}`, partitionCount: leaders.length, leaders };
+    const { partitions, topicId } = await requireTopic(broker, topic);
+    const leaders = partitions.map(({ leader }) => leader);
+    const producerId = `${broker.newProducerId()}`;
+    return { producerId, topicId, partitionCount: leaders.length, leaders };
   }),
 
   route("POST /v1/topics/{topic}/batches", {
