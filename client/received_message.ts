@@ -46,8 +46,9 @@ export class ReceivedMessage implements Message {
     try {
       return (this.value && decodeJson(this.value)) as T;
     } catch (cause) {
+      const kind = cause instanceof SyntaxError ? "JSON" : "valid UTF-8";
       throw new SyntaxError(
-        `The value at offset ${this.offset} of partition ${this.partition} is not JSON.`,
+        `The value at offset ${this.offset} of partition ${this.partition} is not ${kind}.`,
         { cause },
       );
     }

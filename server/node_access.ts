@@ -17,13 +17,15 @@ import {
 } from "./common/mod.ts";
 import {
   type Change,
+  type Command,
   endSession,
+  hasClusterPassword,
   hasLogins,
   LOGIN_SOURCES,
   type Metadata,
   type MetadataState,
   newUserSecret,
-  PASSWORD_REGISTRATION,
+  passwordMarkCommand,
   publicAclsOf,
 } from "./metadata/mod.ts";
 import { QUOTA_RPC, StorageQuotas, UserQuotas } from "./quotas/mod.ts";
@@ -31,7 +33,7 @@ import type { Peers } from "./rpc/mod.ts";
 import type { NodeWorld } from "./types.ts";
 import type { CertificateLogins } from "./auth/certificate_logins.ts";
 
-/** Interval between attempts to record external logins in metadata, in milliseconds. */
+/** Interval between attempts to record logins in metadata, in milliseconds. */
 const ENABLE_MS = 1000;
 
 /** Dependencies of {@link NodeAccess}. */
@@ -44,6 +46,14 @@ export interface NodeAccessDeps
   readonly state: () => MetadataState;
   readonly peers: () => Peers | null;
   readonly clusterSecret: () => string;
+}
+
+/** A fact that metadata must have, and the background job that proposes it. */
+interface LoginRecord {
+  readonly name: string;
+  readonly impact: string;
+  readonly isDone: () => boolean;
+  readonly command: () => Command;
 }
 
 /** Owns the components that authenticate and throttle clients. The node creates it first. */
@@ -107,10 +117,7 @@ export class NodeAccess {
 
   /** The settings that the node registers in metadata. */
   get registration(): SettingValues {
-    return {
-      ...this.passwords.areNeeded && PASSWORD_REGISTRATION,
-      ...this.#sources !== "" && { [LOGIN_SOURCES]: this.#sources },
-    };
+    return this.#sources === "" ? {} : { [LOGIN_SOURCES]: this.#sources };
   }
 
   /**
@@ -143,26 +150,31 @@ export class NodeAccess {
     });
   }
 
-  /**
-   * Records in metadata that the cluster has external logins, if this node has any. It retries in
-   * the background.
-   */
+  /** Records this node's kinds of login in metadata. It retries in the background. */
   async start(metadata: Metadata): Promise<void> {
-    const { areUsersKnown, jobs, world: { random } } = this.#deps;
-    if (this.#sources === "" || metadata.state.users.hasExternalLogins) return;
-    const job = jobs.register({
+    const { random } = this.#deps.world;
+    const hasPassword = this.passwords.areNeeded;
+    await this.#record(metadata, {
       name: "external-logins",
       impact: "only passwords are accepted",
-      advice: "Start the nodes that are down",
-      severity: "error",
-      graceMs: 0,
+      isDone: () => this.#sources === "" || metadata.state.users.hasExternalLogins,
+      command: () => ({ kind: "enableExternalLogins", secret: newUserSecret(random) }),
     });
-    const enable = async () => {
-      if (metadata.state.users.hasExternalLogins) return job.stop();
-      await metadata.propose({ kind: "enableExternalLogins", secret: newUserSecret(random) });
-    };
-    if (areUsersKnown()) await job.run(enable);
-    job.every(ENABLE_MS, enable);
+    await this.#record(metadata, {
+      name: "password-mark",
+      impact: "a restore doesn't know whether the cluster has a password",
+      isDone: () => hasClusterPassword(metadata.state) === hasPassword,
+      command: () => passwordMarkCommand({ hasPassword }),
+    });
+  }
+
+  async #record(metadata: Metadata, { command, isDone, ...texts }: LoginRecord): Promise<void> {
+    if (isDone()) return;
+    const advice = "Start the nodes that are down";
+    const job = this.#deps.jobs.register({ ...texts, advice, severity: "error", graceMs: 0 });
+    const propose = async () => isDone() ? job.stop() : await metadata.propose(command());
+    if (this.#deps.areUsersKnown()) await job.run(propose);
+    job.every(ENABLE_MS, propose);
   }
 
   stop(): void {

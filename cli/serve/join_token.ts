@@ -18,7 +18,7 @@ const TOKEN_TTL_MS = 30 * 60_000;
  * that second is over. @throws {FailureError}
  */
 export async function newUniqueJoinToken(dataDir: string): Promise<string> {
-  using file = await Deno.open(join(dataDir, IDENTITY_FILES[0])).catch(() => null);
+  using file = await Deno.open(join(dataDir, IDENTITY_FILES[0]!)).catch(() => null);
   await file?.lock(true);
   const nowMs = Date.now();
   const token = await newJoinToken(dataDir, nowMs);

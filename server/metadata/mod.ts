@@ -15,6 +15,7 @@
 export * from "./backup_history.ts";
 export * from "./cluster_settings.ts";
 export * from "./ended_secrets.ts";
+export * from "./password_mark.ts";
 export * from "./command.ts";
 export * from "./dead_letter_topics.ts";
 export * from "./folded_fields.ts";

@@ -18,7 +18,6 @@ import {
   NO_QUOTA,
   PRINCIPAL_RULE,
   type Quota,
-  type SettingValues,
   USER_NAME_RULE,
 } from "../common/mod.ts";
 import type { CommandOf, NodeInfo, ScramCredential } from "./command.ts";
@@ -42,14 +41,6 @@ const SECRET_BYTES = 32;
  * has none.
  */
 export const LOGIN_SOURCES = "login.sources";
-
-/** The entry of `NodeInfo.settings` of a node that has a cluster password. */
-export const PASSWORD_REGISTRATION: SettingValues = { "login.password": "required" };
-
-/** Whether any node has registered with a cluster password. */
-export function hasClusterPassword({ nodes }: { nodes: ReadonlyMap<number, NodeInfo> }): boolean {
-  return nodes.values().some(({ settings = {} }) => "login.password" in settings);
-}
 
 /**
  * Whether clients must authenticate, apart from a cluster password. ⛔ One node with an issuer

@@ -98,11 +98,24 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
       assert.equal((await ask(two, "/v1/groups/first", { method: "DELETE" })).status, 204);
     });
 
+    await step("Text that isn't valid UTF-8 is refused", async () => {
+      const post = async (query: string, body: Uint8Array<ArrayBuffer> | string) => {
+        const headers = { "content-type": "application/json" };
+        const url = `http://127.0.0.1:${one}${messages}${query}`;
+        const response = await fetch(url, { method: "POST", headers, body });
+        return `${response.status} ${await response.text()}`;
+      };
+      const latin1 = Uint8Array.from(Buffer.from('{"value":"M\xfcller"}', "latin1"));
+      assert.match(await post("", latin1), /^400 .*the body is not valid UTF-8/);
+      assert.match(await post("", '{"value":"\\ud83d"}'), /^400 .*half of a surrogate pair/);
+      assert.match(await post("?key=M%FC", '{"value":""}'), /^400 .*query is not valid UTF-8/);
+      assert.match(await post("", '{"value": "abcdefgh", x}'), /^400 .*near position 22/);
+    });
+
     await step("A retried append with the same idempotency key is stored once", async () => {
       const body = [{ key: "a", value: "1" }, { key: "b", value: "2" }, { key: "a", value: "3" }];
       const headers = { "idempotency-key": "first order" };
       const first = await ask(one, messages, { body, headers });
-      await stream.text();
       const again = await ask(two, messages, { body, headers });
       assert.equal(first.status, 200);
       assert.deepEqual(again.json, first.json);
@@ -245,6 +258,7 @@ Deno.test("HTTP clients authenticate with Basic credentials or a session cookie"
         const isEnded = async () => (await ask(other, topics, { headers: copy })).status === 401;
         await until("each node refuses a copy of the cookie", isEnded);
       }
+      await stream.text();
       const again = await ask(port, session, { body: { name: "", password: "secret" } });
       const cookie = again.headers.get("set-cookie")!.replace(/;.*/, "");
       assert.equal((await ask(port, topics, { headers: { cookie } })).status, 200);

@@ -59,7 +59,7 @@ function validatorOf({ references, text }: SchemaSource): Validator {
     const $id = URL.parse(name, schema.__absolute_uri__)?.href ?? name;
     const named = { ...parseSchema(text), $id };
     add(named);
-    urls.set(name, named.__absolute_uri__);
+    urls.set(name, named.__absolute_uri__!);
   }
   // A reference also keeps its own `$id`.
   for (const own of references.map(({ text }) => parseSchema(text))) {

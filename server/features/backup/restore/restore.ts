@@ -35,7 +35,6 @@ import {
   hasTopicEpoch,
   type MetadataState,
   NEW_BACKUP_HISTORY,
-  PASSWORD_REGISTRATION,
   raiseRestoredFormat,
 } from "../../../metadata/mod.ts";
 import type { StoredLogs } from "../../../replication/mod.ts";
@@ -272,10 +271,7 @@ function pauseMirrors({ mirrors }: MetadataState): string[] {
  * Encodes the metadata of a single-node cluster. The node registers its addresses and node epoch at
  * startup.
  */
-function snapshotFor(
-  state: MetadataState,
-  { hadPassword, incarnation, nodeId: id }: Identity,
-): Uint8Array {
+function snapshotFor(state: MetadataState, { incarnation, nodeId: id }: Identity): Uint8Array {
   for (const table of [state.nodes, state.draining, state.declaredLost, state.removed]) {
     table.clear();
   }
@@ -290,7 +286,6 @@ function snapshotFor(
     raftPort: 0,
     clientHost: "",
     clientPort: 0,
-    ...hadPassword && { settings: PASSWORD_REGISTRATION },
   });
   state.backup = NEW_BACKUP_HISTORY;
   state.secret = FIRST_SECRET;

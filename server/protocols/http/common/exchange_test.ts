@@ -55,7 +55,7 @@ Deno.test("LazyRequest behaves like Request in each member that Hono and the rou
     (request) => request.arrayBuffer(),
     ({ body }) => body && new Response(body).bytes(),
   ];
-  const contents = [[], [0x61], [0xef, 0xbb, 0xbf, 0x61], [0xff, 0xc3, 0xa9]];
+  const contents = [[], [0x61], [0xef, 0xbb, 0xbf, 0x61], [0xc3, 0xa9]];
   for (const method of ["GET", "HEAD", "POST", "DELETE"]) {
     for (const content of contents) {
       for (const read of reads) {
@@ -84,3 +84,9 @@ export function useMissingMembers(request: RouteRequest): void {
   // @ts-expect-error Its headers have no `keys`.
   request.raw.headers.keys();
 }
+
+Deno.test("LazyRequest.text() refuses invalid UTF-8, which arrayBuffer() keeps", async () => {
+  const latin1 = Uint8Array.of(0x4d, 0xfc);
+  await assert.rejects(pairOf("POST", latin1)[0].text(), { status: 400 });
+  assert.deepEqual(new Uint8Array(await pairOf("POST", latin1)[0].arrayBuffer()), latin1);
+});

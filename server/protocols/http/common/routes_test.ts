@@ -57,7 +57,7 @@ Deno.test("route() accepts a JSON body only with its media type", async () => {
       "expected Content-Type: application/json",
     );
   }
-  assert.equal(await detailOf("", undefined), "Malformed JSON in request body");
+  assert.equal(await detailOf("", undefined), "Malformed JSON in request body, near position 0");
 });
 
 Deno.test("Bytes accepts only valid Base64, of any length", () => {
