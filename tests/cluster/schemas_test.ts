@@ -59,7 +59,7 @@ Deno.test("A node with a schema registry", ({ step }) =>
             'put orders - --value-schema latest --key "k" --key-schema 1',
             `${lines.join("")}{"user":{"id":"x"}}\n`,
           ),
-          /Line 1501: .*\$.user.id: expected long.* 1500 were ack/,
+          /line 1501: .*\$.user.id: expected long.*Lines 1 to 1500 are stored/s,
         );
         assert.equal(await cli("tail orders --from earliest -n 1499"), lines.slice(0, -1).join(""));
         for (const line of lines.slice(0, 2)) {
