@@ -252,16 +252,22 @@ Deno.test("HTTP clients authenticate with Basic credentials or a session cookie"
       assert.equal(stream.status, 200);
       const logout = await ask(port, session, { method: "DELETE", headers });
       assert.match(logout.headers.get("set-cookie")!, /^walrus-\d+=; .*Max-Age=0$/);
-      assert.equal((await ask(port, topics, { headers })).status, 401);
+      // The node closes each connection that is busy at the logout, after a last response of 503.
+      const askAgain = async (...args: Parameters<typeof ask>) => {
+        const first = await ask(...args).catch(() => null);
+        return first === null || first.status === 503 ? await ask(...args) : first;
+      };
+      assert.equal((await askAgain(port, topics, { headers })).status, 401);
       for (const other of others) {
         const copy = { cookie: headers.cookie.replace(`-${port}=`, `-${other}=`) };
-        const isEnded = async () => (await ask(other, topics, { headers: copy })).status === 401;
+        const isEnded = async () =>
+          (await askAgain(other, topics, { headers: copy })).status === 401;
         await until("each node refuses a copy of the cookie", isEnded);
       }
       await stream.text();
-      const again = await ask(port, session, { body: { name: "", password: "secret" } });
+      const again = await askAgain(port, session, { body: { name: "", password: "secret" } });
       const cookie = again.headers.get("set-cookie")!.replace(/;.*/, "");
-      assert.equal((await ask(port, topics, { headers: { cookie } })).status, 200);
+      assert.equal((await askAgain(port, topics, { headers: { cookie } })).status, 200);
     }, { access: { password: "secret" } });
   });
 });
