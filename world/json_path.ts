@@ -26,8 +26,9 @@ export function valuesAt(
     if (name === undefined) found.push(value);
     if (typeof value !== "object" || value === null) continue;
     const endMax = Math.min(path.length, depth + JOINED_NAMES_MAX);
-    for (let end = depth + 1, joined = name; end <= endMax; joined += `.${path[end++]}`) {
+    for (let end = depth + 1, joined = name; end <= endMax; end++) {
       if (Object.hasOwn(value, joined!)) queue.push([Reflect.get(value, joined!), end]);
+      if (end < endMax) joined += `.${path[end]}`;
     }
     if (
       Array.isArray(value) && (name === undefined ? includesElements : !/^\d+$/.test(name))

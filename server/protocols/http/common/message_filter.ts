@@ -49,6 +49,21 @@ const DECODER = new TextDecoder();
 /** Preserves a byte order mark, because a chunk may start in the middle of the text. */
 const CHUNK_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 
+/** Lower-case characters that folding can change: combining marks, Hangul's letters, ı, ß or ς. */
+const CHANGES_IN_FOLDING = /[\p{M}\u1100-\u11ff\u0131\p{Changes_When_Casefolded}]/u;
+/** Lower-case characters that fold to ASCII: ß, ı, ſ, the dot of İ, and ligatures such as ﬁ. */
+const FOLDS_TO_ASCII = /[\xdf\u0131\u017f\u0307\ufb00-\ufb06]/;
+
+/**
+ * A pattern, and tests for the texts that need a slow step before the comparison. For example,
+ * unescaping `\"` or composing `ü` can't change whether a text contains `order-17`.
+ */
+interface TextSearch {
+  readonly pattern: LinearSearch;
+  readonly needsFolding: RegExp;
+  readonly needsUnescaping: RegExp;
+}
+
 /** The filter parameters of a request. */
 export interface FilterQuery {
   /** A case-insensitive substring of the key, the value or a header value, or binary data. */
@@ -114,7 +129,12 @@ export function filterOf(
  * console shows.
  */
 function textSearchOf(text: string): MessageFilter {
-  const search = new LinearSearch(foldCase(text));
+  const folded = foldCase(text, CHANGES_IN_FOLDING);
+  const search: TextSearch = {
+    pattern: new LinearSearch(folded),
+    needsFolding: /\P{ASCII}/u.test(folded) ? CHANGES_IN_FOLDING : FOLDS_TO_ASCII,
+    needsUnescaping: /["\\/\p{Cc}]/u.test(folded) ? /\\/ : /\\u/,
+  };
   const isLiteral = literalMatcher(text);
   return function* ({ decoded, headers, key, value }) {
     if (isLiteral(key) || isLiteral(value)) return true;
@@ -143,7 +163,7 @@ function parseHeaderCondition(text: string): (message: FilteredMessage) => boole
 /** Searches text or UTF-8 bytes for a case-folded string, as stored and without JSON's escapes. */
 function* contains(
   content: Uint8Array | string | null,
-  search: LinearSearch,
+  { needsFolding, needsUnescaping, pattern: search }: TextSearch,
 ): Generator<void, boolean, void> {
   if (content === null) return false;
   const whole = typeof content === "string" && content.length > STEP_BYTES
@@ -154,8 +174,9 @@ function* contains(
     const text = typeof whole === "string"
       ? whole
       : CHUNK_DECODER.decode(whole.subarray(start, end));
-    const differs = shown !== stored || cut !== "" || text.includes("\\");
-    stored = search.scan(foldCase(text), stored);
+    const differs = shown !== stored || cut !== "" || end < whole.length ||
+      needsUnescaping.test(text);
+    stored = search.scan(foldCase(text, needsFolding), stored);
     if (differs) {
       const escaped = cut + text;
       cut = "";
@@ -164,7 +185,7 @@ function* contains(
         cut = escape;
         return "";
       });
-      shown = search.scan(foldCase(plain), shown);
+      shown = search.scan(foldCase(plain, needsFolding), shown);
     } else shown = stored;
     if (stored === search.length || shown === search.length) return true;
     if (end >= whole.length) return false;
@@ -176,9 +197,9 @@ function* contains(
  * Folds case, and composes accents. Upper case turns ß into SS. Final sigma is normalized, because
  * it depends on the next letter, which may be in the next chunk. İ would keep its dot.
  */
-function foldCase(text: string): string {
+function foldCase(text: string, needsFolding: RegExp): string {
   const lower = text.toLowerCase();
-  if (!/\P{ASCII}/u.test(lower)) return lower;
+  if (!needsFolding.test(lower)) return lower;
   return lower.toUpperCase().toLowerCase().replaceAll("ς", "σ").replaceAll("i\u0307", "i")
     .normalize();
 }

@@ -170,6 +170,8 @@ Deno.test("filterOf() finds text as it is shown, also where a step cuts an escap
     "C:\\new": String.raw`C:\new`,
     "istanbul": "İstanbul",
     "straße": "STRASSE",
+    "strasse": String.raw`Stra\u00dfe`,
+    "order-17": String.raw`\u004frder\u002d17`,
   };
   for (const [search, stored] of Object.entries(cases)) {
     for (const before of [0, ...Array.from({ length: 18 }, (_, back) => 65_536 - back)]) {
