@@ -309,13 +309,13 @@ export class AccessControl {
   }
 
   /** Issues a session token. @throws {UnauthenticatedError} if the password doesn't match. */
-  issueToken(
+  async issueToken(
     name: string,
     { endMs, password }: { endMs: number; password: Uint8Array },
   ): Promise<string> {
     const wanted = { name, endS: Math.floor(endMs / 1000) };
     const endS = freeSessionEndS(this.#deps.sessions.state(), wanted);
-    return this.#tokens.issue(name, { endS, password });
+    return await this.#tokens.issue(name, { endS, password });
   }
 
   /**

@@ -12,6 +12,7 @@
  * @module
  */
 
+import { UnavailableError } from "../common/mod.ts";
 import { ALL_NODES } from "./cluster_settings.ts";
 import type { NodeInfo } from "./command.ts";
 import type { Metadata } from "./metadata.ts";
@@ -22,6 +23,8 @@ const PREFIX = "ended.";
 const SESSIONS_MAX = 16;
 /** Time for which an expired entry is kept for nodes with a late clock, in seconds. */
 const KEPT_S = 3600;
+/** Maximum time that is added to a session to make its expiry unique, in seconds. */
+const EXTRA_S_MAX = 60;
 
 type State = Pick<MetadataState, "nodeSettings">;
 
@@ -43,10 +46,18 @@ export function isSessionEnded(state: State, { endS, name }: SessionId): boolean
   return ended.includes(endS) || (ended.length === SESSIONS_MAX && endS < ended[0]!);
 }
 
-/** Returns the first expiry from `endS` on that a new session can have. */
+/**
+ * Returns the first expiry from `endS` on that no ended session has. Each logout uses up one
+ * second, so a loop of logins and logouts would otherwise extend its sessions without limit.
+ *
+ * @throws {UnavailableError} after more than one logout a second, and a burst of
+ * {@link EXTRA_S_MAX}.
+ */
 export function freeSessionEndS(state: State, { endS, name }: SessionId): number {
-  while (isSessionEnded(state, { endS, name })) endS++;
-  return endS;
+  for (let freeS = endS; freeS <= endS + EXTRA_S_MAX; freeS++) {
+    if (!isSessionEnded(state, { endS: freeS, name })) return freeS;
+  }
+  throw new UnavailableError(`${name} has logged out too often: retry in a few seconds`);
 }
 
 /** Ends a session on all nodes. @throws {UnavailableError} */

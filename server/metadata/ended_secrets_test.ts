@@ -38,3 +38,12 @@ Deno.test("claimJoinToken() gives a token to one of two nodes, which may ask aga
   assert.deepEqual(await Promise.all([claim("a"), claim("b")]), [true, false]);
   assert.deepEqual([await claim("b"), await claim("a")], [false, true]);
 });
+
+Deno.test("A loop of logins and logouts can't extend a session by more than a minute", async () => {
+  const { deps, state } = setUp();
+  const logInAndOut = (endS: number) =>
+    endSession(deps, { name: "ada", endS: freeSessionEndS(state, { name: "ada", endS }) });
+  for (let count = 0; count <= 60; count++) await logInAndOut(100);
+  assert.throws(() => logInAndOut(100), /logged out too often/);
+  await logInAndOut(101);
+});
