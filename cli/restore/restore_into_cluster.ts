@@ -8,7 +8,7 @@
 import { WalrusClient } from "../../client/mod.ts";
 import { settingsOf } from "../../server/broker/topic_settings.ts";
 import type { Hole, RestorePlan } from "../../server/features/backup/restore/mod.ts";
-import type { Import, LocalNode } from "../../server/protocols/http/api.ts";
+import type { Import, LocalNode, Session } from "../../server/protocols/http/api.ts";
 import { RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
 import {
   accessOf,
@@ -58,7 +58,14 @@ export async function restoreIntoCluster(
   const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
   return await withPlan({ ...flags, runningId }, deps, async (plan) => {
     output.out([restorePointLine(plan), ...warningsOf(plan)].join(""));
-    const { partitions } = plan;
+    const { logins: { hadPassword, mayHaveHadUsers }, partitions } = plan;
+    const isProtected = (hadPassword || mayHaveHadUsers) && !flags.allowAnonymous;
+    if (isProtected && (await client.http<Session>("GET /v1/session")).isClusterOpen) {
+      throw new FailureError(
+        "The backup is of a cluster with logins, but anybody can read this cluster. " +
+          "First run walrus cli users add, or pass --allow-anonymous.",
+      );
+    }
     const { "replication.factor": factor, ...settings } = settingsOf(partitions[0]!.info.topic);
     const topic = {
       name,

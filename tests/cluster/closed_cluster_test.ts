@@ -119,6 +119,13 @@ for (const [login, [flagsOf, expected]] of Object.entries(LOGINS)) {
         "restore at startup": [
           (to) => strangerOf(to, [backup, `--bootstrap=restore=${clusterId}`]),
         ],
+        "restore of a topic into an open cluster": [async (to) => {
+          await using _open = await serve(to, []);
+          const words = ["restore", backup, "--topic=salaries", "--as=copy", `--data-dir=${to}`];
+          const { error } = await walrus(words);
+          assert.equal((await walrus([...words, "--allow-anonymous"])).code, 0);
+          return error;
+        }, /anybody can read this cluster/],
         "new node": [async (to) => {
           await using member = await serve(original, login === "password" ? flags : []);
           return await strangerOf(to, ["--node-id=2", member.join]);
