@@ -76,3 +76,14 @@ export function compareDecimals(a: Decimal, b: Decimal): number {
   const larger = a.place - b.place || (a.digits < b.digits ? -1 : Number(a.digits > b.digits));
   return a.sign * larger;
 }
+
+/** Returns the index of the string's closing quote, or the length of the input if there is none. */
+export function endOfString(json: string, start: number): number {
+  for (let at = start;;) {
+    at = json.indexOf('"', at + 1);
+    if (at < 0) return json.length;
+    let slashes = 0;
+    while (json[at - 1 - slashes] === "\\") slashes++;
+    if (slashes % 2 === 0) return at;
+  }
+}

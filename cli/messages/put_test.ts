@@ -207,3 +207,16 @@ Deno.test("put refuses to resume into a topic that was re-created", () =>
     assert.match(resumed.error, /deleted and created again/);
     assert.deepEqual(await pairs(client, "t"), []);
   }));
+
+Deno.test("put --json refuses a repeated field, and tail fails if it can't test a message", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t");
+    const header = '{"text":"a","headers":[{"name":"h","text":"1","text":"2"}]}';
+    for (const line of ['{"text":"a","text":"b"}', header]) {
+      assert.match((await cli("put t --json", `${line}\n`)).error, /line 1: the line repeats/);
+    }
+    const large = JSON.stringify({ id: 7, points: Array(100_001).fill(0) });
+    assert.equal((await cli("put t --json", jsonLines([{ text: large }]))).code, 0);
+    const { code, error } = await cli("tail t --field id=7 --count-only");
+    assert.deepEqual([code, error], [1, "1 messages are too large for --field.\n"]);
+  }));

@@ -35,7 +35,7 @@ export function filterQueryOf({ field, header, key, search }: TailFlags): string
 export type SearchOptions =
   & Required<Pick<TailOptions, "follow" | "from" | "onError" | "onTrimmed" | "onUnreadable">>
   & Pick<TailOptions, "until">
-  & { name: string; filter: string; signal: AbortSignal };
+  & { name: string; filter: string; signal: AbortSignal; onUntested: (text: string) => void };
 
 /** Yields the matches of each page, in offset order for each partition. */
 export async function* search(
@@ -92,7 +92,7 @@ export async function* search(
 
 function reportGaps(
   { trimmed, undecoded, unreadable, untested }: MessagePage,
-  { end, onError, onTrimmed, onUnreadable }: SearchOptions & { end: number },
+  { end, onTrimmed, onUnreadable, onUntested }: SearchOptions & { end: number },
 ): void {
   for (const { firstOffset: offset, logStartOffset, partition } of trimmed) {
     if (offset < end) {
@@ -104,6 +104,6 @@ function reportGaps(
       onUnreadable({ partition, offset, count: Math.min(end, lastOffset + 1) - offset });
     }
   }
-  if (undecoded) onError(new Error(`${undecoded} messages were searched without their schema.`));
-  if (untested) onError(new Error(`${untested} messages are too large for --field.`));
+  if (undecoded) onUntested(`${undecoded} messages were searched without their schema.`);
+  if (untested) onUntested(`${untested} messages are too large for --field.`);
 }

@@ -61,7 +61,11 @@ export async function tail(client: WalrusClient, options: ReadOptions<TailFlags>
       hasDecoding: hasDecoding && !countOnly,
     });
   } else {
-    for await (const messages of search(client, { ...range, filter, name })) {
+    const onUntested = (text: string) => {
+      sink.hasSkipped = true;
+      sink.report(text);
+    };
+    for await (const messages of search(client, { ...range, filter, name, onUntested })) {
       for (const each of messages) sink.print(hasDecoding ? each : { ...each, decoded: undefined });
       sink.printer.flush();
       if (sink.left === 0) break;

@@ -112,6 +112,28 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
       assert.match(await post("", '{"value": "abcdefgh", x}'), /^400 .*near position 22/);
     });
 
+    await step("Raw JSON and timestamps are stored as sent, and codings refused", async () => {
+      const path = "/v1/topics/exact/messages";
+      await ask(one, "/v1/topics", { body: { name: "exact" } });
+      await ask(one, `${path}?raw=true`, { body: { id: 1 } });
+      await ask(one, path, { body: { value: "b", timestamp: "2026-12-20 11:00:00+0100" } });
+      const page = await ask<MessagePage>(one, `${path}?offset=0`);
+      const [raw, dated] = page.json.messages;
+      assert.deepEqual([raw!.value, dated!.timestamp], ['{"id":1}', "2026-12-20T10:00:00.000Z"]);
+      const refused = [
+        { value: "", timestamp: "2026-12-20 11:00:00" },
+        { value: "", headers: Array(20_000).fill({ name: "h", value: null }) },
+      ];
+      const answers = await Promise.all(refused.map((body) => ask(one, path, { body })));
+      assert.deepEqual(answers.map(({ status }) => status), [400, 413]);
+      using connection = await Deno.connect({ hostname: "127.0.0.1", port: one });
+      const head = `POST ${path} HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: gzip, chunked`;
+      await connection.write(Buffer.from(`${head}\r\n\r\n1\r\nx\r\n0\r\n\r\n`));
+      const response = Buffer.alloc(12);
+      await connection.read(response);
+      assert.equal(`${response}`, "HTTP/1.1 415");
+    });
+
     await step("A retried append with the same idempotency key is stored once", async () => {
       const body = [{ key: "a", value: "1" }, { key: "b", value: "2" }, { key: "a", value: "3" }];
       const headers = { "idempotency-key": "first order" };

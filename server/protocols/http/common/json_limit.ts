@@ -9,6 +9,7 @@
 import type { HonoRequest } from "hono";
 import { HttpError } from "./problems.ts";
 import { JSON_TYPE, mediaTypeOf } from "./request_body.ts";
+import { endOfString } from "../../../../world/mod.ts";
 
 /** Maximum number of values in a produce request. Each message has two, or three with a key. */
 const MESSAGES_VALUES_MAX = 200_000;
@@ -58,15 +59,4 @@ export function hasMoreValues(json: string, valuesMax: number): boolean {
     }
   }
   return false;
-}
-
-/** Returns the index of the string's closing quote, or the length of the input if there is none. */
-export function endOfString(json: string, start: number): number {
-  for (let at = start;;) {
-    at = json.indexOf('"', at + 1);
-    if (at < 0) return json.length;
-    let slashes = 0;
-    while (json[at - 1 - slashes] === "\\") slashes++;
-    if (slashes % 2 === 0) return at;
-  }
 }

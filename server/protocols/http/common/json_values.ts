@@ -6,7 +6,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
-import { endOfString } from "./json_limit.ts";
+import { endOfString } from "../../../../world/mod.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { only } from "./schemas.ts";
 
