@@ -124,3 +124,18 @@ Deno.test("validateInSteps() takes a step for each block, and ignores the old co
     timestampMsMin: 1,
   });
 });
+
+Deno.test("validateBatchRecords() rejects frames that stop Kafka's clients, also under load", () => {
+  const busy = new DecompressionBudget(new SimClock());
+  busy.spend(1e9, 0);
+  const records = recordsOf(new Uint8Array(9));
+  const [zstd, lz4] = [compressRecords("zstd", records), compressRecords("lz4", records)];
+  const codesOf = (...frames: [Codec, Uint8Array][]) =>
+    frames.map(([codec, frame]) => codeFor(packed(codec, frame), busy));
+  assert.deepEqual(codesOf(["zstd", zstd], ["lz4", lz4]), [null, null]);
+  // 0x1a is the header checksum as Kafka's old message format had it.
+  assert.deepEqual(codesOf(["zstd", zstd.subarray(0, -1)], ["lz4", lz4.with(6, 0x1a)]), [
+    "INVALID_RECORD",
+    "INVALID_RECORD",
+  ]);
+});
