@@ -129,12 +129,15 @@ Deno.test("validateBatchRecords() rejects frames that stop Kafka's clients, also
   const busy = new DecompressionBudget(new SimClock());
   busy.spend(1e9, 0);
   const records = recordsOf(new Uint8Array(9));
-  const [zstd, lz4] = [compressRecords("zstd", records), compressRecords("lz4", records)];
+  const lz4 = compressRecords("lz4", records);
+  // One raw block has all records. Only its lowest bit says whether the frame ends there.
+  const zstdOf = (lastBit: number) =>
+    Uint8Array.of(0x28, 0xb5, 0x2f, 0xfd, 0, 0x58, records.length << 3 | lastBit, 0, 0, ...records);
   const codesOf = (...frames: [Codec, Uint8Array][]) =>
     frames.map(([codec, frame]) => codeFor(packed(codec, frame), busy));
-  assert.deepEqual(codesOf(["zstd", zstd], ["lz4", lz4]), [null, null]);
+  assert.deepEqual(codesOf(["zstd", zstdOf(1)], ["lz4", lz4]), [null, null]);
   // 0x1a is the header checksum as Kafka's old message format had it.
-  assert.deepEqual(codesOf(["zstd", zstd.subarray(0, -1)], ["lz4", lz4.with(6, 0x1a)]), [
+  assert.deepEqual(codesOf(["zstd", zstdOf(0)], ["lz4", lz4.with(6, 0x1a)]), [
     "INVALID_RECORD",
     "INVALID_RECORD",
   ]);
