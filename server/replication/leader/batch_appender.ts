@@ -74,7 +74,7 @@ const USE_REPORT_MS = 1000;
 
 /**
  * A table up to this size may be evicted without saving its producers' tags. It is far below
- * `PRODUCERS_MAX`.
+ * `TABLE_BYTES_MAX`.
  */
 export const UNTAGGED_PRODUCERS_MAX = 1000;
 /**
@@ -103,7 +103,7 @@ export interface BatchAppenderDeps {
   baseOffset: number;
   clock: Clock;
   crc32c: Crc32c;
-  budget: Pick<ProducerBudget, "updateSize" | "markUsed" | "remove">;
+  budget: Pick<ProducerBudget, "markUsed" | "overuse" | "remove" | "updateSize">;
   /** Loads the producer state at the end of the previous segment. */
   inherited: () => Promise<ProducerTable>;
   /**
@@ -667,7 +667,8 @@ export class BatchAppender {
    * is skipped.
    */
   #validateAll(records: RecordBatch): { results: readonly BatchResult[]; accepted: RecordBatch } {
-    const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#deps;
+    const { baseOffset, budget, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } =
+      this.#deps;
     const nowMs = clock.nowMs();
     const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
     const reader = new RecordReader(records.bytes);
@@ -685,7 +686,7 @@ export class BatchAppender {
         setLogAppendTime(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);
         reader.largestTimestampMs = appendMs;
       }
-      const result = this.#validateBatch(reader, { offset, nowMs });
+      const result = this.#validateBatch(reader, { offset, nowMs, overuse: budget.overuse });
       if (appendMs < 0 || typeof result !== "number") results = withItem(results, result);
       else if (result === offset) results = withItem(results, { offset, appendMs });
       else results = withItem(results, this.#duplicateResult(reader, result));
@@ -707,7 +708,7 @@ export class BatchAppender {
     return appendMs < 0 ? offset : { offset, appendMs };
   }
 
-  #validateBatch(reader: RecordReader, at: { offset: number; nowMs: number }): number | Error {
+  #validateBatch(reader: RecordReader, at: Parameters<ProducerTable["accept"]>[1]): number | Error {
     if (!isSequencedBatch(reader.bytes, reader.start)) return at.offset;
     try {
       return this.#table!.accept(decodeBatchHeader(reader.bytes, reader.start), at);

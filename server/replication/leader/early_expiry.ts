@@ -8,7 +8,11 @@
 
 import { Counts } from "../../common/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
-import type { ShortLivedProducer } from "../segment/producer_table.ts";
+import {
+  type Overuse,
+  RETRY_WINDOW_MS,
+  type ShortLivedProducer,
+} from "../segment/producer_table.ts";
 
 /**
  * The part of the pool that short-lived producers may use for their full lifetime. The alert fires
@@ -17,14 +21,8 @@ import type { ShortLivedProducer } from "../segment/producer_table.ts";
 export const RETAINED_POOL_RATIO = 0.7;
 
 /**
- * Time during which a client may retry a batch, in milliseconds. librdkafka's default is 5 minutes,
- * and Java's is 2.
- */
-export const RETRY_WINDOW_MS = 300_000;
-
-/**
- * Above this multiple of the pool, short-lived producers expire even within
- * {@link RETRY_WINDOW_MS}.
+ * Producers don't expire within {@link RETRY_WINDOW_MS}, so they can outgrow the pool. Above this
+ * multiple of it, new ones are refused.
  */
 export const POOL_RATIO_MAX = 4;
 
@@ -58,16 +56,31 @@ export class EarlyExpiry {
    * duplicate, and one user's many producers must not cause that for another user.
    */
   cutoffs({ nowMs, poolBytes }: { nowMs: number; poolBytes: number }): Map<number, number> {
-    const totals = [...this.#histograms.keys()].map((tag) => this.#totals.of(tag));
-    const softBytes = fairCap(totals, RETAINED_POOL_RATIO * poolBytes);
-    const hardBytes = fairCap(totals, POOL_RATIO_MAX * poolBytes);
+    const shareBytes = this.#shareOf(RETAINED_POOL_RATIO * poolBytes);
     const cutoffs = new Map<number, number>();
     for (const [tag, histogram] of this.#histograms) {
-      if (this.#totals.of(tag) <= softBytes) continue;
-      const softMs = Math.min(oldestRetainedMs(histogram, softBytes), nowMs - RETRY_WINDOW_MS);
-      cutoffs.set(tag, Math.max(softMs, oldestRetainedMs(histogram, hardBytes)));
+      if (this.#totals.of(tag) <= shareBytes) continue;
+      cutoffs.set(tag, Math.min(oldestRetainedMs(histogram, shareBytes), nowMs - RETRY_WINDOW_MS));
     }
     return cutoffs;
+  }
+
+  /** Returns the users whose producers that may still retry exceed their share of the limit. */
+  overuse({ nowMs, poolBytes }: { nowMs: number; poolBytes: number }): Overuse {
+    const shareBytes = this.#shareOf(POOL_RATIO_MAX * poolBytes);
+    const overuse = new Map<number, number>();
+    for (const [tag, histogram] of this.#histograms) {
+      let bytes = 0;
+      for (const [startMs, each] of histogram) {
+        if (startMs >= nowMs - RETRY_WINDOW_MS) bytes += each;
+      }
+      if (bytes > shareBytes) overuse.set(tag, bytes / shareBytes);
+    }
+    return overuse;
+  }
+
+  #shareOf(bytes: number): number {
+    return fairCap([...this.#histograms.keys()].map((tag) => this.#totals.of(tag)), bytes);
   }
 }
 

@@ -10,7 +10,12 @@
 
 import type { Clock } from "../../../world/mod.ts";
 import { counter, defineMetrics, highestUse, type Metrics } from "../../metrics/mod.ts";
-import { PRODUCERS_MAX, type ProducerTable } from "../segment/producer_table.ts";
+import {
+  FULL_SWEEP_MS,
+  type Overuse,
+  type ProducerTable,
+  TABLE_BYTES_MAX,
+} from "../segment/producer_table.ts";
 import { poolBytes } from "../../common/mod.ts";
 import { EarlyExpiry, POOL_RATIO_MAX, RETAINED_POOL_RATIO } from "./early_expiry.ts";
 
@@ -40,7 +45,7 @@ export interface TableOwner {
 /** The part of a table that the budget uses. */
 export type BudgetedTable = Pick<
   ProducerTable,
-  "expireEarly" | "ids" | "memoryBytes" | "shortLived" | "size"
+  "expireEarly" | "ids" | "memoryBytes" | "shortLived"
 >;
 
 interface Entry {
@@ -55,6 +60,8 @@ interface Entry {
  * `BatchAppender`.
  */
 export class ProducerBudget {
+  /** As of the last early expiry. `null` if no user was above its share. */
+  #overuse: { users: Overuse; atMs: number } | null = null;
   readonly #clock: Pick<Clock, "nowMs" | "scheduler">;
   readonly #bytesMax: number;
   /** Least recently used first. */
@@ -74,18 +81,16 @@ export class ProducerBudget {
     }),
     {
       limit: "partition_producers",
-      what: "idempotent producers per partition",
-      advice:
-        "At the limit, producers are evicted early and their retries can create duplicates. " +
-        "Check for an application that creates a new producer for each message",
-      max: PRODUCERS_MAX,
-      use: () => highestUse(this.#entries.values().map(({ table }) => ({ used: table.size }))),
+      what: "memory for the idempotency keys and producers of one partition",
+      advice: "At the limit, they expire after five minutes, and new ones may have to retry. " +
+        "Add partitions, or send more messages with each key or producer",
+      max: TABLE_BYTES_MAX,
+      use: () => highestUse(this.#entries.values().map(({ memoryBytes: used }) => ({ used }))),
     },
     {
       limit: "short_lived_producers",
       what: "memory for idempotency keys and short-lived producers",
-      advice:
-        "At the limit, they expire within five minutes, and a retry can create a duplicate. " +
+      advice: "At the limit, new ones are refused until others are five minutes old. " +
         "Increase --memory, or send fewer keys to fewer partitions",
       max: POOL_RATIO_MAX * poolBytes("producers"),
       use: () => ({
@@ -103,6 +108,13 @@ export class ProducerBudget {
   /** Estimated memory of all loaded tables. */
   get usedBytes(): number {
     return this.#usedBytes;
+  }
+
+  /** The users whose new producers are refused. On an idle node, the last result runs out. */
+  get overuse(): Overuse | undefined {
+    if (this.#overuse === null) return undefined;
+    const { atMs, users } = this.#overuse;
+    return this.#clock.nowMs() - atMs < EARLY_EXPIRY.intervalMs ? users : undefined;
   }
 
   /** Marks the owner's table as most recently used. May evict other tables. */
@@ -135,7 +147,9 @@ export class ProducerBudget {
 
   get #isExpiryDue(): boolean {
     const due = this.#expiryDue;
-    return due !== null && this.#usedBytes > RETAINED_POOL_RATIO * this.#bytesMax &&
+    const isLarge = this.#overuse !== null ||
+      this.#usedBytes > RETAINED_POOL_RATIO * this.#bytesMax;
+    return due !== null && isLarge &&
       (this.#usedBytes > due.atBytes || this.#clock.nowMs() >= due.atMs);
   }
 
@@ -152,13 +166,16 @@ export class ProducerBudget {
       if (producer !== null) expiry.add(producer);
     });
     this.#shortLivedBytes = expiry.totalBytes;
-    const cutoffs = expiry.cutoffs({ nowMs: clock.nowMs(), poolBytes: this.#bytesMax });
+    const now = { nowMs: clock.nowMs(), poolBytes: this.#bytesMax };
+    const cutoffs = expiry.cutoffs(now);
+    const users = expiry.overuse(now);
+    this.#overuse = users.size === 0 ? null : { users, atMs: now.nowMs };
     if (cutoffs.size > 0) {
       await scheduler.forEach(this.#producers(), ([table, id]) => table.expireEarly(id, cutoffs));
       for (const entry of this.#entries.values()) this.#recount(entry);
     }
     this.#expiryDue = {
-      atMs: clock.nowMs() + EARLY_EXPIRY.intervalMs,
+      atMs: clock.nowMs() + (users.size > 0 ? FULL_SWEEP_MS : EARLY_EXPIRY.intervalMs),
       atBytes: this.#usedBytes + EARLY_EXPIRY.growthRatio * this.#bytesMax,
     };
   }

@@ -1,8 +1,7 @@
 import { limitUsage, partValue } from "../../../tests/helpers/metric_value.ts";
 import assert from "node:assert/strict";
-import { ProducerTable } from "../segment/mod.ts";
+import { ProducerTable, RETRY_WINDOW_MS } from "../segment/mod.ts";
 import { openWriter } from "../../../tests/helpers/replication/mod.ts";
-import { RETRY_WINDOW_MS } from "./early_expiry.ts";
 import { ProducerBudget, TABLE_IDLE_MS_MIN } from "./producer_budget.ts";
 
 Deno.test("ProducerBudget evicts the least recently used tables, and only as many as necessary", async () => {
@@ -16,7 +15,6 @@ Deno.test("ProducerBudget evicts the least recently used tables, and only as man
   const use = (id: number, memoryBytes = 100) =>
     budget.markUsed(owners[id]!, {
       memoryBytes,
-      size: memoryBytes / 100,
       ids: () => [],
       shortLived: () => null,
       expireEarly: () => {},
@@ -31,7 +29,7 @@ Deno.test("ProducerBudget evicts the least recently used tables, and only as man
   assert.deepEqual([
     await limitUsage(budget, "partition_producers"),
     await partValue(budget, "walrus_producer_state_evictions_total"),
-  ], [10, 3]);
+  ], [1000, 3]);
 });
 
 /** Holds about 1,000 producers with one batch each. */
@@ -47,7 +45,7 @@ async function setUp() {
   }));
   let offset = 0;
   let lastId = 100;
-  /** Returns whether the batch is a duplicate. */
+  /** Returns whether the batch is a duplicate, or "refused". */
   const send = (id: number, { baseSequence = 0, tag = 1 } = {}) => {
     const owner = owners[id % owners.length]!;
     const batch = {
@@ -57,10 +55,16 @@ async function setUp() {
       recordCount: 1,
       leaderEpoch: tag,
     };
-    const stored = owner.table.accept(batch, { offset: ++offset, nowMs: clock.nowMs() });
-    owner.table.commit();
-    budget.markUsed(owner, owner.table);
-    return stored !== offset;
+    try {
+      const at = { offset: ++offset, nowMs: clock.nowMs(), overuse: budget.overuse };
+      return owner.table.accept(batch, at) !== offset;
+    } catch (error) {
+      assert.match(`${error}`, /node has too many idempotency keys/);
+      return "refused";
+    } finally {
+      owner.table.commit();
+      budget.markUsed(owner, owner.table);
+    }
   };
   /** Sends each batch with a new producer. Returns the last id. */
   const run = async ({ perSecond, seconds }: { perSecond: number; seconds: number }) => {
@@ -77,13 +81,13 @@ Deno.test("ProducerBudget keeps a producer for each request within the pool", as
   const { budget, run, send } = await setUp();
   const lastId = await run({ perSecond: 1, seconds: 5000 });
   assert.ok(budget.usedBytes < 0.8 * POOL_BYTES, `${budget.usedBytes} bytes`);
-  assert.ok(send(lastId - 690), "producers that fit are retained");
+  assert.equal(send(lastId - 690), true, "producers that fit are retained");
 });
 
 Deno.test("ProducerBudget exceeds the pool to retain producers that may still retry", async () => {
   const { run, send } = await setUp();
   const lastId = await run({ perSecond: 10, seconds: 1000 });
-  for (let i = 0; i < 10 * RETRY_WINDOW_MS / 1000; i++) assert.ok(send(lastId - i));
+  for (let i = 0; i < 10 * RETRY_WINDOW_MS / 1000; i++) assert.equal(send(lastId - i), true);
 });
 
 Deno.test("ProducerBudget bounds a flood, and retains other users, steady producers and open transactions", async () => {
@@ -97,14 +101,16 @@ Deno.test("ProducerBudget bounds a flood, and retains other users, steady produc
       nowMs: 0,
     });
   }
-  const lastId = await run({ perSecond: 100, seconds: 400 });
-  assert.ok(budget.usedBytes < 4.5 * POOL_BYTES, `${budget.usedBytes} bytes`);
+  const lastId = await run({ perSecond: 100, seconds: 290 });
+  assert.ok(budget.usedBytes < 5.2 * POOL_BYTES, `${budget.usedBytes} bytes`);
   assert.ok(await limitUsage(budget, "short_lived_producers") > 0.9, "check notes it");
-  assert.deepEqual([send(1, { tag: 2 }), send(2), send(4), send(lastId - 3900)], [
+  assert.deepEqual([send(101), send(lastId), send(3, { tag: 2 })], [true, "refused", false]);
+  await run({ perSecond: 1, seconds: 100 });
+  assert.deepEqual([send(1, { tag: 2 }), send(2), send(4), send(lastId)], [
     true,
     true,
     true,
-    true,
+    false,
   ]);
   assert.equal(table.transactionOf(8n), null);
 });

@@ -47,7 +47,7 @@ import {
   type TransactionNumber,
   UnavailableError,
 } from "../../common/mod.ts";
-import { SEQUENCE_HINTS, SEQUENCE_MODULUS } from "../../records/mod.ts";
+import { SEQUENCE_HINTS, SEQUENCE_MODULUS, SERVER_EPOCH } from "../../records/mod.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
 /**
@@ -70,10 +70,28 @@ export const PRODUCER_IDLE_MS_MIN: number = 3600 * 1000;
 const FINISHED_RETAINED = 1000;
 const FINISHED_MS_MAX = 300_000;
 /**
- * Maximum number of producers. Above it, the users with the most producers lose their longest-idle
- * ones.
+ * Time during which a client may retry a batch, in milliseconds. librdkafka's default is 5 minutes,
+ * and Java's is 2.
  */
-export const PRODUCERS_MAX = 100_000;
+export const RETRY_WINDOW_MS = 300_000;
+/**
+ * Size limit of a table, as `memoryBytes`. That is 150,000 idempotency keys. Above it, the users
+ * with the most producers lose those that are older than {@link RETRY_WINDOW_MS}. If that isn't
+ * enough, their new producers are refused.
+ */
+export const TABLE_BYTES_MAX = 36_000_000;
+/**
+ * Producers that start at sequence number 0 are admitted up to this multiple of a limit. An
+ * idempotency key starts elsewhere, so a flood of keys doesn't lock out Kafka's clients.
+ */
+const FIRST_BATCH_RATIO = 1.2;
+/**
+ * Above this size, producers are evicted at any age, because a snapshot must fit into one message
+ * between nodes. Only admitted producers that each send more batches can fill a table so far.
+ */
+const SNAPSHOT_TABLE_BYTES_MAX = 50_000_000;
+/** Interval between expiry scans while new producers are refused, in milliseconds. */
+export const FULL_SWEEP_MS = 5000;
 /** Number of new producers that triggers an expiry scan. */
 const SWEEP_EVERY = 10_000;
 /**
@@ -176,9 +194,16 @@ interface Producer {
  */
 export interface ShortLivedProducer {
   readonly tag: number;
+  /** See {@link evictionMsOf}. */
   readonly lastSeenMs: number;
   readonly memoryBytes: number;
 }
+
+/**
+ * The users that are above their fair share of a limit. Maps each one's tag to its use, as a
+ * multiple of its share.
+ */
+export type Overuse = ReadonlyMap<number, number>;
 
 /**
  * The producer state of one open segment. Owned by `BatchAppender`. All `nowMs` values use one
@@ -205,6 +230,8 @@ export class ProducerTable {
   #sweptMs = -Infinity;
   /** Total number of retained batches. */
   #batches = 0;
+  /** As of the last expiry scan. `null` while the table is within its limit. */
+  #overuse: Overuse | null = null;
 
   /** Number of producers. */
   get size(): number {
@@ -221,11 +248,15 @@ export class ProducerTable {
    * duplicate, and `offset` for a new batch. A new batch is recorded provisionally. The caller must
    * append it to the log and then call {@link commit}, or {@link undo} if the log rejected it.
    *
+   * @param options.overuse Of the node's memory for producers.
    * @throws {OutOfOrderSequenceError | ProducerFencedError | InvalidTransactionStateError}
-   * @throws {UnavailableError} if the batch may have overtaken an earlier one. The producer must
-   * retry.
+   * @throws {UnavailableError} if the batch may have overtaken an earlier one, or if its producer
+   * is new and doesn't fit. The producer must retry.
    */
-  accept(batch: SequencedBatch, { offset, nowMs }: { offset: number; nowMs: number }): number {
+  accept(
+    batch: SequencedBatch,
+    { nowMs, offset, overuse }: { offset: number; nowMs: number; overuse?: Overuse | undefined },
+  ): number {
     const producer = this.#producers.get(batch.producerId);
     if (producer !== undefined) {
       validateEpoch(producer, batch);
@@ -234,11 +265,31 @@ export class ProducerTable {
       if (original !== null) return original.offset;
     }
     validateSequence(producer, batch);
+    if (producer === undefined && batch.producerEpoch !== SERVER_EPOCH) {
+      this.#admit(batch, { nowMs, overuse });
+    }
     const added = this.#add(producer, batch, { offset, nowMs });
     if (added.tag !== (batch.leaderEpoch ?? 0)) this.unsavedTags++;
     added.tag = batch.leaderEpoch ?? 0;
     this.#accepted.push(added);
     return offset;
+  }
+
+  /** ⛔ Refuses a new producer, because evicting one that may still retry would store duplicates. */
+  #admit(
+    { baseSequence, leaderEpoch: tag = 0 }: SequencedBatch,
+    { nowMs, overuse }: { nowMs: number; overuse: Overuse | undefined },
+  ): void {
+    if (this.#overuse !== null && nowMs - this.#sweptMs >= FULL_SWEEP_MS) this.expire(nowMs);
+    const isOver = (uses: Overuse | null | undefined) =>
+      (uses?.get(tag) ?? 0) > (baseSequence === 0 ? FIRST_BATCH_RATIO : 1);
+    const isTableFull = isOver(this.#overuse);
+    if (!isTableFull && !isOver(overuse)) return;
+    throw new UnavailableError(
+      `the ${isTableFull ? "partition" : "node"} has too many idempotency keys and producers ` +
+        "of the last five minutes: retry later, send more messages with each key, or " +
+        (isTableFull ? "add partitions" : "raise --memory"),
+    );
   }
 
   /**
@@ -389,7 +440,8 @@ export class ProducerTable {
   expire(nowMs: number): void {
     this.#expireIdle(nowMs, PRODUCER_EXPIRY_MS);
     if (this.size > PRODUCERS_RETAINED) this.#expireIdle(nowMs, PRODUCER_IDLE_MS_MIN);
-    if (this.size > PRODUCERS_MAX) this.#evict();
+    this.#evict({ bytesMax: SNAPSHOT_TABLE_BYTES_MAX, beforeMs: Infinity });
+    this.#overuse = this.#evict({ bytesMax: TABLE_BYTES_MAX, beforeMs: nowMs - RETRY_WINDOW_MS });
     this.#sweepAt = this.size + SWEEP_EVERY;
     this.#sweptMs = nowMs;
   }
@@ -408,10 +460,9 @@ export class ProducerTable {
   shortLived(id: bigint): ShortLivedProducer | null {
     const producer = this.#producers.get(id);
     if (producer === undefined || this.#open?.has(producer)) return null;
-    const { last, lastSeenMs, tag, transaction } = producer;
-    const batches = lengthOf(last);
-    if (transaction === null && batches >= BATCHES_MAX) return null;
-    return { tag, lastSeenMs, memoryBytes: PRODUCER_BYTES + BATCH_BYTES * batches };
+    const { last, tag, transaction } = producer;
+    if (transaction === null && lengthOf(last) >= BATCHES_MAX) return null;
+    return { tag, lastSeenMs: evictionMsOf(producer), memoryBytes: memoryBytesOf(producer) };
   }
 
   /** Removes the producer if it is short-lived, and was last used before the cutoff for its tag. */
@@ -518,21 +569,30 @@ export class ProducerTable {
   }
 
   /**
-   * Reduces the table to {@link PRODUCERS_MAX} producers. The users with the most producers lose
-   * their longest-idle ones. If only idle time counted, one user who creates many producers would
-   * evict those of all other users, and their retries would be stored as duplicates.
+   * Shrinks the table toward `bytesMax`. The users with the most producers lose their longest-idle
+   * ones, if those were last used before `beforeMs`. If only idle time counted, one user who
+   * creates many producers would evict those of all other users.
+   *
+   * @returns The users that are still above their share, or `null` if the table was small enough.
    */
-  #evict(): void {
-    const closed = this.#producers.values().filter((producer) => !this.#open?.has(producer));
-    const byUser = [...Map.groupBy(closed, ({ tag }) => tag).values()];
-    const cap = fairCap(
-      byUser.map(({ length }) => length),
-      PRODUCERS_MAX - (this.#open?.size ?? 0),
+  #evict({ beforeMs, bytesMax }: { bytesMax: number; beforeMs: number }): Overuse | null {
+    if (this.memoryBytes <= bytesMax) return null;
+    const users = Array.from(
+      Map.groupBy(this.#producers.values(), ({ tag }) => tag),
+      ([tag, all]) => ({ tag, all, bytes: all.reduce((sum, one) => sum + memoryBytesOf(one), 0) }),
     );
-    for (const producers of byUser.filter(({ length }) => length > cap)) {
-      producers.sort((a, b) => a.lastSeenMs - b.lastSeenMs);
-      for (const producer of producers.slice(0, producers.length - cap)) this.#remove(producer);
+    const cap = fairCap(users.map(({ bytes }) => bytes), bytesMax);
+    const overuse = new Map<number, number>();
+    for (let { all, bytes, tag } of users.filter(({ bytes }) => bytes > cap)) {
+      const old = all.filter((each) => evictionMsOf(each) < beforeMs && !this.#open?.has(each));
+      for (const producer of old.sort((a, b) => evictionMsOf(a) - evictionMsOf(b))) {
+        if (bytes <= cap) break;
+        bytes -= memoryBytesOf(producer);
+        this.#remove(producer);
+      }
+      if (bytes > cap) overuse.set(tag, bytes / cap);
     }
+    return overuse;
   }
 
   #expireIdle(nowMs: number, idleMs: number): void {
@@ -563,6 +623,20 @@ export class ProducerTable {
  */
 function isFinished({ last, transaction }: Producer): boolean {
   return transaction !== null && transaction.epoch > (last?.epoch ?? -1);
+}
+
+/**
+ * Returns the time from which eviction counts a producer's age. Two kinds count as already past
+ * their retry window, so that they never cause refusals. A finished producer can't retry. And each
+ * dead letter is a producer, whose duplicate is harmless.
+ */
+function evictionMsOf(producer: Producer): number {
+  const isDispensable = isFinished(producer) || producer.last?.epoch === SERVER_EPOCH;
+  return producer.lastSeenMs - (isDispensable ? RETRY_WINDOW_MS : 0);
+}
+
+function memoryBytesOf({ last }: Producer): number {
+  return PRODUCER_BYTES + BATCH_BYTES * lengthOf(last);
 }
 
 /** Returns the producer's highest recorded epoch. */

@@ -245,20 +245,31 @@ Deno.test("ProducerTable.allowGaps() lets each known producer skip sequence numb
   assert.equal(log.append(batchOf(502)), 111);
 });
 
-Deno.test("ProducerTable evicts the producers of the user that has the most", () => {
+Deno.test("A full ProducerTable keeps each key for five minutes, and refuses the new ones of the user that has the most", () => {
   let table = new ProducerTable();
-  const accept = (id: number, tag: number) => {
-    const batch = { ...batchOf(0, 1, { id: BigInt(id) }), leaderEpoch: tag };
-    const offset = table.accept(batch, { offset: id, nowMs: id });
+  const accept = (id: number, { tag = 0, nowMs = id, baseSequence = 7 } = {}) => {
+    const batch = { ...batchOf(baseSequence, 1, { id: BigInt(id) }), leaderEpoch: tag };
+    const offset = table.accept({ ...batch, baseOffset: SEQUENCE_HINTS.isOldest }, {
+      offset: nowMs,
+      nowMs,
+    });
     table.commit();
     return offset;
   };
-  accept(0, -5);
+  accept(0, { tag: -5 });
   const writer = new ByteWriter();
   table.write(writer, 0);
   table = ProducerTable.read(new ByteReader(writer.view), 0);
   // Untagged producers. The other producer would be counted among them if its tag were lost.
-  for (let id = 1; id <= 110_001; id++) accept(id, 0);
-  assert.ok(table.size <= 100_002);
-  assert.equal(table.accept(batchOf(0, 1, { id: 0n }), { offset: 200_000, nowMs: 200_000 }), 0);
+  let id = 1;
+  assert.throws(() => {
+    for (; id < 170_000; id++) accept(id);
+  }, /partition has too many idempotency keys/);
+  assert.ok(id > 150_000);
+  assert.equal(accept(1, { nowMs: 299_000 }), 1);
+  assert.equal(accept(-1 >>> 0, { nowMs: 299_001, tag: -5 }), 299_001, "another user");
+  assert.equal(accept(-2 >>> 0, { nowMs: 299_002, baseSequence: 0 }), 299_002, "a Kafka client");
+  assert.equal(accept(id, { nowMs: 330_000 }), 330_000);
+  assert.equal(accept(30_001, { nowMs: 330_001 }), 30_001);
+  assert.equal(accept(0, { nowMs: 330_002 }), 0);
 });
