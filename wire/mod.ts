@@ -17,7 +17,7 @@
 export { type Command, COMMAND_NAMES, COMMANDS, TOKEN_USER, usageOf } from "./commands.ts";
 export * from "./frame_reader.ts";
 export * from "./frame_writer.ts";
-export { partitionOfKey } from "./key_partition.ts";
+export { murmur2, partitionOfKey } from "./key_partition.ts";
 export * from "./poll_response.ts";
 export * from "./request.ts";
 export * from "./request_writer.ts";

@@ -53,13 +53,14 @@ export function createFeatures(
     offsetRewriter: groups.rewriter,
     queues: queues.leader,
   });
+  const tables = new Tables({ ...context, keyBytesMax: context.config.bounds?.tableBytes });
   const compaction = compactionFeature(context, {
+    shadowingTombstones: (partition, before) => tables.shadowingTombstones(partition, before),
     isSalvaging: salvage.isSalvaging,
     queues: queues.leader,
     backup: backup.forCompaction,
     startCleaner,
   });
-  const tables = new Tables({ ...context, keyBytesMax: context.config.bounds?.tableBytes });
   const keyLookup = { calls: { tables }, endpoints: [], metrics: [] };
   const mirror = mirrorFeature({ ...context, groups, openSource });
   return { groups, transactions, queues, backup, salvage, compaction, keyLookup, mirror };

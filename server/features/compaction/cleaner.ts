@@ -92,9 +92,17 @@ export class Cleaner {
   #keys = new KeyMap(0);
   #keyBytesMax = 0;
   #firstTombstone = Infinity;
+  #keptTombstones: ReadonlySet<number> = new Set();
 
-  /** Resets the state for a new run. */
-  begin({ keyBytesMax, seed }: { keyBytesMax: number; seed: number }): void {
+  /** Resets the state for a new run. `keptTombstones` are the offsets of those that don't expire. */
+  begin(
+    { keptTombstones, keyBytesMax, seed }: {
+      keyBytesMax: number;
+      seed: number;
+      keptTombstones?: readonly number[];
+    },
+  ): void {
+    this.#keptTombstones = new Set(keptTombstones);
     this.#keys = new KeyMap(seed);
     this.#keyBytesMax = keyBytesMax;
     this.#firstTombstone = Infinity;
@@ -168,7 +176,7 @@ export class Cleaner {
       }
       const keyOffset = offset + reader.relativeOffset;
       if (this.#keys.get(reader.bytes, reader.keyStart, reader.keyEnd) > keyOffset) return false;
-      return reader.hasValue || keyOffset >= purgeBefore;
+      return reader.hasValue || keyOffset >= purgeBefore || this.#keptTombstones.has(keyOffset);
     };
     for (; out.lengthBytes < CLEANED_BYTES_MAX && records.next(); offset += records.offsets) {
       const { offsets } = records;

@@ -40,6 +40,8 @@ export interface CompactionContext extends CompactionNeeds {
   /** `null` if compaction does not wait for the backup. */
   readonly backup: CompactionBackup | null;
   readonly queues: CompactionQueues;
+  /** See `Tables.shadowingTombstones`. */
+  readonly shadowingTombstones: (partition: string, before: number) => Promise<number[]>;
 }
 
 /**

@@ -22,12 +22,12 @@ export interface CompactionFeature extends Feature {
 /** Creates two compactors: one for the offsets topic, and one for all other topics. */
 export function compactionFeature(
   context: CompactionNeeds,
-  { backup, isSalvaging, queues, startCleaner = () => new Cleaner() }:
-    & Pick<CompactorDeps, "backup" | "isSalvaging" | "queues">
+  { backup, isSalvaging, queues, shadowingTombstones, startCleaner = () => new Cleaner() }:
+    & Pick<CompactorDeps, "backup" | "isSalvaging" | "queues" | "shadowingTombstones">
     & { startCleaner: (() => CleanerThread) | undefined },
 ): CompactionFeature {
   const { metadata, settings } = context;
-  const deps = { ...context, isSalvaging, queues, startCleaner };
+  const deps = { ...context, isSalvaging, queues, shadowingTombstones, startCleaner };
   const topics = new Compactor({
     ...deps,
     jobName: "compaction",

@@ -93,8 +93,14 @@ export class CompactionRun {
     await this.#carryLists();
     await this.#copyState();
     if (stateOnly !== undefined) return await this.#removeState(stateOnly);
+    const { name } = this.#partition;
+    // ⛔ A deleted key must not reappear from another partition.
+    const kept = purgeBefore === 0 || isInternal(name)
+      ? []
+      : await this.#context.shadowingTombstones(name, purgeBefore);
     // Reserve the partition, so that other nodes do not compact it even if they become its leader.
     await this.#reserveGeneration(this.#segments[0]!);
+    await this.#resetCleaner(kept);
     const { endOffset: readBefore, firstTombstone } = await this.#indexKeys();
     const cleanedBefore = Math.min(cleanBefore, readBefore);
     const end = Math.max(cleanedBefore, purgeBefore);
@@ -132,10 +138,10 @@ export class CompactionRun {
     if (mustSeal) await this.#openSegment.seal();
   }
 
-  async #resetCleaner(): Promise<void> {
+  async #resetCleaner(keptTombstones: readonly number[] = []): Promise<void> {
     const { config, memory, random } = this.#context;
     const keyBytesMax = config.bounds?.keyBytes ?? memory.bytesOf("compaction");
-    await this.#deps.cleaner.begin({ keyBytesMax, seed: random.nextU32() });
+    await this.#deps.cleaner.begin({ keptTombstones, keyBytesMax, seed: random.nextU32() });
   }
 
   /** Looked up on each use, because copying the delay lists may cause a segment roll. */
@@ -178,7 +184,6 @@ export class CompactionRun {
    */
   async #indexKeys(): Promise<{ endOffset: number; firstTombstone: number }> {
     const { cleaner, read } = this.#deps;
-    await this.#resetCleaner();
     const start = Math.max(this.#cleanedBefore, this.#segments[0]!.baseOffset);
     let indexed = { endOffset: start, firstTombstone: Infinity, isFull: false };
     for (const segment of this.#segments) {

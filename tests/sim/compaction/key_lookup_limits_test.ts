@@ -141,18 +141,13 @@ Deno.test("Searches in large messages and batches yield to the event loop, and f
 });
 
 Deno.test("A key lookup returns a large value that is newer than the values in later partitions", async () => {
-  const { administer, create, finish, get } = await setUp("long values");
-  await create("t", 2);
-  for (
-    const [partition, value, timestampMs] of [["t", "x".repeat(300_000), 9], [
-      "t/1",
-      "old",
-      1,
-    ]] as const
-  ) {
-    await administer((broker) =>
-      broker.openAppends().append(partition, keyedBatch([{ key: "k", value, timestampMs }]))
-    );
+  const { administer, clock, finish, get } = await setUp("long values");
+  const settings = { "cleanup.policy": "compact", "message.timestamp.type": "LogAppendTime" };
+  await administer((broker) => broker.register("t", { partitions: 2, settings }));
+  for (const [partition, value] of [["t/1", "old"], ["t", "x".repeat(300_000)]] as const) {
+    const batch = keyedBatch([{ key: "k", value }]);
+    await administer((broker) => broker.openAppends().append(partition, batch));
+    await clock.runFor(10_000);
   }
   const { json } = await get("t/keys/k");
   assert.deepEqual([json.partition, json.value.length], [0, 300_000]);

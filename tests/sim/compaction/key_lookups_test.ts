@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { crc32 } from "node:zlib";
+import { partitionOfKey } from "../../../wire/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
 import { type HttpRequest, sendHttp } from "../clients/http_client.ts";
@@ -158,3 +160,83 @@ Deno.test("A wait for a key returns its next message, even above the last stable
   assert.equal(json.value, "1");
   cluster.finish();
 });
+
+const MANY_KEYS = Array.from({ length: 24 }, (_, at) => `user${at}`);
+const bytesOf = (key: string) => new TextEncoder().encode(key);
+/** The default partitioners of librdkafka and Java, and an application's own. */
+const PARTITIONERS = {
+  crc32: (key: string, count: number) => crc32(key) % count,
+  murmur2: (key: string, count: number) => partitionOfKey(bytesOf(key), count),
+  custom: (key: string, count: number) => Number(key.slice(4)) % count,
+};
+
+async function setUpWriters(seed: string, partitions: number) {
+  const cluster = await setUp(seed, { partitions });
+  const write = (
+    name: keyof typeof PARTITIONERS,
+    { aheadMs = 0, count = partitions, value = null as string | null },
+  ) => {
+    const timestamp = new Date(cluster.clock.wallMs() + aheadMs).toISOString();
+    return cluster.post(
+      MANY_KEYS.map((key) => ({
+        key,
+        value,
+        timestamp,
+        partition: PARTITIONERS[name](key, count),
+      })),
+    );
+  };
+  const lookUpAll = async () => {
+    const results = new Set<string>();
+    for (const key of MANY_KEYS) results.add(await cluster.get(key).then((r) => r.value ?? r.code));
+    return [...results].sort();
+  };
+  return { ...cluster, lookUpAll, write };
+}
+
+Deno.test("A key stays deleted if another partitioner has placed its tombstone", async () => {
+  const { compact, finish, lookUpAll, post, write } = await setUpWriters("kept", 3);
+  await write("murmur2", { value: "personal" });
+  await write("crc32", { value: null, aheadMs: 1 });
+  await compact();
+  assert.deepEqual(await lookUpAll(), ["unknownKey"]);
+  await post(MANY_KEYS.map((key) => ({ key, value: null })));
+  assert.deepEqual(await compact(), []);
+  finish();
+});
+
+Deno.test("A lookup fails if two partitioners have written the key, until it is deleted over HTTP", async () => {
+  const { finish, http, lookUpAll, post, write } = await setUpWriters("mixed", 3);
+  await write("murmur2", { value: "old", aheadMs: 30_000 });
+  await write("crc32", { value: "new" });
+  assert.deepEqual(await lookUpAll(), ["conflict", "new"]);
+  assert.ok(
+    (await http({ line: "GET /v1/topics/t/keys" })).json.messages.length > MANY_KEYS.length,
+  );
+  await write("crc32", { value: null });
+  assert.deepEqual(await lookUpAll(), ["conflict", "unknownKey"]);
+  await post(MANY_KEYS.map((key) => ({ key, value: null })));
+  await write("murmur2", { value: "again" });
+  assert.deepEqual(await lookUpAll(), ["again"]);
+  finish();
+});
+
+for (const name of ["crc32", "murmur2", "custom"] as const) {
+  Deno.test(`Lookups succeed after partitions were added, with the partitioner ${name}`, async () => {
+    const { administer, clock, finish, lookUpAll, write } = await setUpWriters(name, 2);
+    const isKnown = name !== "custom";
+    await write(name, { value: "old", aheadMs: isKnown ? 30_000 : 0 });
+    await clock.runFor(100);
+    await administer((broker) => broker.addPartitions("t", 3));
+    // A producer that hasn't learned the new count yet.
+    if (isKnown) await write(name, { value: "stale", aheadMs: 30_000 });
+    await clock.runFor(100);
+    await write(name, { value: "new", count: 3 });
+    assert.deepEqual(await lookUpAll(), ["new"]);
+    await clock.runFor(60_000);
+    // Some keys now belong in their first partition again, but haven't been written there.
+    await administer((broker) => broker.addPartitions("t", 4));
+    assert.deepEqual(await lookUpAll(), ["new"]);
+    finish();
+  });
+}

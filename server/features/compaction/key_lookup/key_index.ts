@@ -132,6 +132,19 @@ export class KeyIndex {
     return this.#keys.entries();
   }
 
+  /** Returns a limited number of the keys with a value, old and new ones alike, as views. */
+  someKeys(): Uint8Array[] {
+    return Iterator.from(this.#keys.entries({ shards: 1 })).filter(([, stored]) => stored >= 0)
+      .map(([key]) => key).toArray();
+  }
+
+  /** Iterates over the keys whose latest message is a tombstone, with its offset. */
+  *tombstones(): Iterable<[Uint8Array, number]> {
+    for (const [key, stored] of this.#keys.entries()) {
+      if (stored < -1) yield [key, offsetOf(stored)];
+    }
+  }
+
   /** Indexes the next committed messages. `next` must be below the last stable offset. */
   async readStable(): Promise<void> {
     const records = await this.#fetchFrom(this.next, { isUncommitted: false });
@@ -278,6 +291,15 @@ export class KeyIndex {
       if (reader.next()) return reader.offset === offset ? detachedMessage(reader) : null;
       if (!reader.isThrottled) return null;
     }
+  }
+
+  /**
+   * Whether compaction has removed the key's indexed value. The key is then deleted here, or was
+   * written again since the last update.
+   */
+  async isRemoved(key: Uint8Array): Promise<boolean> {
+    const offset = this.#keys.get(key);
+    return offset >= 0 && await this.messageAt(offset) === null;
   }
 
   /** Removes a key whose indexed message no longer exists, unless a newer one has been indexed. */

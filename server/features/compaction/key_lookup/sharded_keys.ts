@@ -43,8 +43,8 @@ export class ShardedKeys {
   }
 
   /** Iterates over keys (as views) and values. Concurrent updates may not be visible. */
-  *entries(): Generator<[Uint8Array, number], void, undefined> {
-    for (const shard of this.#shards) yield* shard.entries();
+  *entries({ shards = Infinity } = {}): Generator<[Uint8Array, number], void, undefined> {
+    for (const shard of this.#shards.slice(0, shards)) yield* shard.entries();
   }
 
   #createShards(count: number): void {

@@ -6,6 +6,12 @@
 
 import type { KeyIndex, KeyLocation } from "./key_index.ts";
 import type { KeyScan } from "./key_scan.ts";
+import type { Placement } from "./write_order.ts";
+
+/** A sample has up to `keys` keys from each of `partitions` partitions. */
+const SAMPLE = { partitions: 8, keys: 32 } as const;
+/** A sample is drawn again when the table has grown by this factor. */
+const RESAMPLE_RATIO = 1 + 1 / 64;
 
 /** The location of a key's latest message in one partition. */
 export interface Found {
@@ -32,6 +38,7 @@ export class Table {
   nextReading: Promise<void> | null = null;
   /** Set if the keys do not fit into memory. Requests fail with this error until `untilMs`. */
   rejection: { readonly error: Error; readonly untilMs: number } | null = null;
+  #sample: { keys: Placement["sample"]; atBytes: number } = { keys: [], atBytes: 0 };
 
   constructor(readonly name: string, readonly topicId: string) {}
 
@@ -52,9 +59,27 @@ export class Table {
     }
     return found;
   }
+
+  /** Returns some keys that have a value, from all over the topic. */
+  sample(): Placement["sample"] {
+    if (this.usedBytes > RESAMPLE_RATIO * this.#sample.atBytes) {
+      const keys = spread([...this.indexes.keys()], SAMPLE.partitions).flatMap((partition) =>
+        spread(this.indexes[partition]!.someKeys(), SAMPLE.keys)
+          .map((key) => ({ key: key.slice(), partition }))
+      );
+      this.#sample = { keys, atBytes: this.usedBytes };
+    }
+    return this.#sample.keys;
+  }
 }
 
 /** Returns a version string that changes with each message for the key. */
 export function stampOf(places: readonly Found[]): string {
   return places.map(({ partition, place }) => `${partition}:${place.offset}`).join();
+}
+
+/** Returns at most `count` items, at even distances. */
+function spread<T>(items: readonly T[], count: number): T[] {
+  const step = Math.ceil(items.length / count);
+  return items.filter((_, index) => index % step === 0);
 }

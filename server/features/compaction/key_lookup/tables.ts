@@ -6,6 +6,7 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
 import { bisect, type Clock, type Random } from "../../../../world/mod.ts";
 import {
   forEachConcurrently,
@@ -15,7 +16,7 @@ import {
   withLimit,
 } from "../../../common/mod.ts";
 import { type Message, UNHELD_BYTES_MAX } from "../../../records/mod.ts";
-import { isCompacted, logStartOffsetOf } from "../../../metadata/mod.ts";
+import { hasAppendTime, isCompacted, logStartOffsetOf } from "../../../metadata/mod.ts";
 import {
   findWatermarks,
   lastStableOffsetOf,
@@ -28,6 +29,7 @@ import { KeyScan } from "./key_scan.ts";
 import { type Found, stampOf, type Table } from "./table.ts";
 import { TableCache, TableTooLargeError } from "./table_cache.ts";
 import { TableWatch } from "./table_watch.ts";
+import { latestOf, newestWriteOf, type Write } from "./write_order.ts";
 
 /** Maximum number of a table's partitions that are read concurrently. */
 const READS_MAX = 16;
@@ -74,11 +76,19 @@ export interface KeyLookupResult {
   readonly stamp: string;
   /** The lost ranges that may contain a newer message for the key. */
   readonly losses: readonly TableLoss[];
-  /**
-   * Partitions whose value is shadowed only by another partition's tombstone. It reappears when
-   * that is removed.
-   */
+  /** Partitions whose value is hidden only by another partition's tombstone. */
   readonly shadowedIn: readonly number[];
+}
+
+/** A key's latest message in one partition. `message` is `null` if it was too large to keep. */
+interface Candidate extends Found, Write {
+  readonly message: Message | null;
+}
+
+/** A {@link KeyLookupResult} that may have several rows. */
+interface Resolved extends Omit<KeyLookupResult, "row"> {
+  /** The newest message, or one for each partition if their order is unknown. */
+  readonly candidates: readonly Candidate[];
 }
 
 /** The caller of a lookup. `authorizedBroker()` sets it. */
@@ -100,6 +110,7 @@ export interface KeySelection extends Caller {
 
 /** One page of a table's rows, in key order. */
 export interface TablePage {
+  /** A key whose newest message is unknown has a row for each partition with a value. */
   readonly rows: readonly TableRow[];
   /** The `after` value for the next page, or `null` on the last page. */
   readonly next: Uint8Array | null;
@@ -112,11 +123,10 @@ export interface TablePage {
 /** Key lookups in compacted topics. */
 export interface TableApi {
   /**
-   * Looks up a key in all partitions, because clients use different partitioners. The latest
-   * timestamp wins.
+   * Looks up a key in all partitions, because clients use different partitioners.
    *
-   * @throws {RejectedError} if the topic is not compacted or has too many keys, or if the key is
-   * too long.
+   * @throws {RejectedError} if the topic is not compacted or has too many keys, if the key is too
+   * long, or if it is in several partitions and its newest message is unknown (write_order.ts).
    * @throws {UnavailableError} while the key index is being built.
    */
   newest(topic: string, key: Uint8Array, options?: Caller): Promise<KeyLookupResult>;
@@ -134,7 +144,7 @@ export interface TableApi {
     },
   ): Promise<void>;
   /**
-   * Returns, for each key, the partitions in which it has a value or may get one from an open
+   * Returns, for each key, the partitions in which it has a message or may get one from an open
    * transaction. Returns all partitions if the index does not fit into memory, and `null` for a
    * single-partition or uncompacted topic.
    *
@@ -180,7 +190,43 @@ export class Tables implements TableApi {
       );
     }
     const table = await this.#updatedTable(topic, [owner]);
-    return await this.#lookup(table, key, new KeyScan(this.#deps.clock.scheduler));
+    const { candidates, ...result } = await this.#lookup(table, key);
+    if (candidates.length > 1) {
+      const where = candidates.slice(0, 10).map(({ partition }) => partition).join(", ");
+      throw new RejectedError(
+        `the key is in several partitions of ${topic} (${where}), and their order is unknown: ` +
+          "delete the key over HTTP, and write it again. Give all producers one partitioner, " +
+          "such as partitioner=murmur2_random for librdkafka",
+      );
+    }
+    const row = candidates[0] === undefined ? null : await rowOf(candidates[0]);
+    return row === "gone" ? await this.newest(topic, key, { owner }) : { ...result, row };
+  }
+
+  /**
+   * Returns the offsets of a partition's tombstones below `before` whose keys have a value in
+   * another partition. Compaction must keep them, or those values would reappear. Returns none if
+   * the topic has too many keys for lookups.
+   */
+  async shadowingTombstones(name: string, before: number): Promise<number[]> {
+    const { clock, routes } = this.#deps;
+    const { index: own, topic } = await routes.mustFindPartition(name);
+    if (topic.partitions.length === 1) return [];
+    const table = await this.#maybeTable(topic.name, { owner: topic.owner, isPatient: true });
+    const { indexes = [] } = table ?? {};
+    const offsets: number[] = [];
+    const scan = new KeyScan(clock.scheduler);
+    for (const [key, offset] of indexes[own]?.tombstones() ?? []) {
+      let isShadowing = false;
+      for (let at = 0; at < indexes.length && offset < before && !isShadowing; at++) {
+        isShadowing = at !== own && indexes[at]!.mayHaveValue(key) &&
+          !await indexes[at]!.isRemoved(key);
+        const pause = scan.count(key);
+        if (pause !== undefined) await pause;
+      }
+      if (isShadowing) offsets.push(offset);
+    }
+    return offsets;
   }
 
   async changed(
@@ -227,18 +273,15 @@ export class Tables implements TableApi {
     await routes.refresh(`the local partition count of ${name} may be stale`);
     const all = [...(await routes.mustFindPartition(name)).topic.partitions.keys()];
     if (all.length === 1) return null;
-    const table = await this.#updatedTable(name, [owner]).catch((error) => {
-      if (error instanceof TableTooLargeError) return null;
-      throw error;
-    });
-    if (table?.rejection !== null) return keys.map(() => all);
+    const table = await this.#maybeTable(name, { owner });
+    if (table === null) return keys.map(() => all);
     const { indexes } = table;
     const found: number[][] = [];
     const scan = new KeyScan(clock.scheduler);
     for (const key of keys) {
       const partitions: number[] = [];
       for (const [partition, index] of indexes.entries()) {
-        if (index.mayHaveValue(key)) partitions.push(partition);
+        if (index.mayHaveValue(key) || index.locationOf(key)) partitions.push(partition);
         const pause = scan.count(key);
         if (pause !== undefined) await pause;
       }
@@ -255,38 +298,65 @@ export class Tables implements TableApi {
     let bytes = 0;
     let done = 0;
     for (; done < Math.min(keys.length, selection.count) && bytes < selection.bytesMax; done++) {
-      const { row } = await this.#lookup(table, keys[done]!, scan);
-      if (row === null) continue;
-      rows.push(row);
-      bytes += sizeOf(row.message);
+      for (const candidate of (await this.#lookup(table, keys[done]!, scan)).candidates) {
+        const row = bytes < 2 * selection.bytesMax ? await rowOf(candidate) : null;
+        if (row === "gone") return await this.page(topic, selection);
+        if (row === null) continue;
+        rows.push(row);
+        bytes += sizeOf(row.message);
+      }
     }
     const next = done < keys.length ? keys[done - 1]! : null;
     const hasLargeKeys = table.indexes.some((index) => index.hasLargeKeys);
     return { rows, next, losses: this.#lossesOf(table), hasLargeKeys };
   }
 
-  async #lookup(table: Table, key: Uint8Array, scan: KeyScan): Promise<KeyLookupResult> {
+  async #lookup(
+    table: Table,
+    key: Uint8Array,
+    scan = new KeyScan(this.#deps.clock.scheduler),
+  ): Promise<Resolved> {
     const places = await table.locationsOf(key, scan);
-    const newest = await newestOf(places);
-    if (newest !== null && "gone" in newest) {
+    const read = await candidatesAt(places);
+    if ("gone" in read) {
       // The indexed message is gone. That doesn't yet mean that the key is deleted, because
       // compaction may have removed the message in favor of a newer one. So update the index before
       // dropping the key.
       const current = await this.#updatedTable(table.name, table.users);
-      if (current === table) newest.gone.index.forget(key, newest.gone.place);
+      if (current === table) read.gone.index.forget(key, read.gone.place);
       return await this.#lookup(current, key, scan);
     }
-    const row = newest?.message.value ? newest : null;
+    const newest = read.length < 2 ? read[0] : await this.#newestOf(read, { key, table });
     const losses = this.#lossesOf(table).filter(({ end, partition }) =>
       !places.some((found) => found.partition === partition && found.place.offset >= end)
     );
-    const shadowed = row === null ? places.filter(({ place }) => !place.isTombstone) : [];
+    const shadowed = newest?.place.isTombstone
+      ? read.filter(({ place }) => !place.isTombstone)
+      : [];
     return {
-      row,
+      candidates: newest ? [newest] : read,
       stamp: stampOf(places),
       losses,
       shadowedIn: shadowed.map(({ partition }) => partition),
     };
+  }
+
+  /** Returns the newest of a key's messages in several partitions, or `null` if it is unknown. */
+  async #newestOf(
+    candidates: readonly Candidate[],
+    { key, table }: { key: Uint8Array; table: Table },
+  ): Promise<Candidate | null> {
+    const { topic } = await this.#deps.routes.mustFindPartition(table.name, table.topicId);
+    const latest = latestOf(candidates);
+    if (hasAppendTime(topic.settings)) return latest;
+    const newest = newestWriteOf(key, candidates, {
+      partitions: topic.partitions.length,
+      earlierCounts: topic.earlierCounts,
+      sample: table.sample(),
+    });
+    // A client may delete a key that another partitioner has placed. A timestamp can hide a value,
+    // but never selects one.
+    return newest ?? (latest.place.isTombstone ? latest : null);
   }
 
   /**
@@ -307,8 +377,27 @@ export class Tables implements TableApi {
     return losses;
   }
 
-  /** Returns the topic's table, updated with everything committed so far. */
-  async #updatedTable(name: string, users: Iterable<string>): Promise<Table> {
+  /** Like {@link #updatedTable}, but returns `null` if the keys don't fit into memory. */
+  async #maybeTable(
+    name: string,
+    { isPatient = false, owner }: { owner: string; isPatient?: boolean },
+  ): Promise<Table | null> {
+    const table = await this.#updatedTable(name, [owner], { isPatient }).catch((error) => {
+      if (error instanceof TableTooLargeError) return null;
+      throw error;
+    });
+    return table?.rejection === null ? table : null;
+  }
+
+  /**
+   * Returns the topic's table, updated with everything committed so far. With `isPatient`, it waits
+   * for as long as that takes.
+   */
+  async #updatedTable(
+    name: string,
+    users: Iterable<string>,
+    { isPatient } = { isPatient: false },
+  ): Promise<Table> {
     const { clock, routes } = this.#deps;
     const { topic } = await routes.mustFindPartition(name);
     if (!isCompacted(topic)) {
@@ -324,6 +413,7 @@ export class Tables implements TableApi {
       table.reading = this.#read(table);
       return table.reading;
     });
+    if (isPatient) return await table.nextReading.then(() => table);
     if (await withLimit(clock, UPDATE_WAIT_MS_MAX, table.nextReading)) return table;
     throw new UnavailableError(`the key index of ${name} is still being built: retry`);
   }
@@ -370,28 +460,35 @@ export class Tables implements TableApi {
 }
 
 /**
- * Reads the newest of a key's messages, given their locations in the partitions. If compaction has
- * removed one of them since it was indexed, returns that location as `gone`.
+ * Reads a key's messages, except copied tombstones. Returns none if no partition has a value. If
+ * compaction has removed a message since it was indexed, returns its location as `gone`.
  */
-async function newestOf(places: readonly Found[]): Promise<TableRow | { gone: Found } | null> {
-  if (places.length === 1 && places[0]!.place.isTombstone) return null;
-  let newest: { found: Found; timestampMs: number; message: Message | null } | null = null;
+async function candidatesAt(places: readonly Found[]): Promise<Candidate[] | { gone: Found }> {
+  if (places.every(({ place }) => place.isTombstone)) return [];
+  const candidates: Candidate[] = [];
+  let heldBytes = 0;
   for (const found of places) {
-    let message = await found.index.messageAt(found.place.offset);
+    const message = await found.index.messageAt(found.place.offset);
     if (message === null) return { gone: found };
-    const { timestampMs } = message;
-    const isNewer = timestampMs >= (newest?.timestampMs ?? -1);
-    const isCandidate: boolean = isNewer && !isTombstoneCopy(message);
-    // Drop a large message while reading the next one, to bound the request's memory.
-    if (!isCandidate || (found !== places.at(-1) && sizeOf(message) > UNHELD_BYTES_MAX)) {
-      message = null;
-    }
-    if (isCandidate) newest = { found, timestampMs, message };
+    if (isTombstoneCopy(message)) continue;
+    // Drop large messages while reading the next one, to bound the request's memory.
+    heldBytes += sizeOf(message);
+    const isKept = heldBytes <= UNHELD_BYTES_MAX || found === places.at(-1);
+    candidates.push({
+      ...found,
+      timestampMs: message.timestampMs,
+      message: isKept ? message : null,
+    });
   }
-  if (newest === null) return null;
-  const { found } = newest;
-  const message = newest.message ?? await found.index.messageAt(found.place.offset);
-  return message === null ? { gone: found } : { partition: found.partition, message };
+  return candidates;
+}
+
+/** Returns `null` for a tombstone, and `"gone"` if compaction has just removed the message. */
+async function rowOf(candidate: Candidate): Promise<TableRow | null | "gone"> {
+  const { index, partition, place } = candidate;
+  if (place.isTombstone) return null;
+  const message = candidate.message ?? await index.messageAt(place.offset);
+  return message === null ? "gone" : { partition, message };
 }
 
 /** Returns the keys of a page, plus the following key if there is one. */
@@ -406,10 +503,10 @@ async function firstKeys(
     for (const [key, stored] of index.entries()) {
       const pause = scan.count(key);
       if (pause !== undefined) await pause;
-      if (stored < 0 || (first.length > count && compare(key, first.at(-1)!) >= 0)) continue;
-      if ((after !== null && compare(key, after) <= 0) || !matcher.isIn(key)) continue;
-      const at = bisect(first.length, (at) => compare(first[at]!, key) < 0);
-      if (at < first.length && compare(first[at]!, key) === 0) continue;
+      if (stored < 0 || (first.length > count && Buffer.compare(key, first.at(-1)!) >= 0)) continue;
+      if ((after !== null && Buffer.compare(key, after) <= 0) || !matcher.isIn(key)) continue;
+      const at = bisect(first.length, (at) => Buffer.compare(first[at]!, key) < 0);
+      if (at < first.length && Buffer.compare(first[at]!, key) === 0) continue;
       first.splice(at, 0, key.slice());
       if (first.length > count + 1) first.pop();
     }
@@ -425,10 +522,4 @@ function isTombstoneCopy({ headers, value }: Message): boolean {
 export function sizeOf({ headers, key, value }: Message): number {
   const headerBytes = headers.reduce((sum, h) => sum + h.name.length + (h.value?.length ?? 0), 0);
   return (key?.length ?? 0) + (value?.length ?? 0) + headerBytes;
-}
-
-function compare(a: Uint8Array, b: Uint8Array): number {
-  const length = Math.min(a.length, b.length);
-  for (let i = 0; i < length; i++) if (a[i] !== b[i]) return a[i]! - b[i]!;
-  return a.length - b.length;
 }

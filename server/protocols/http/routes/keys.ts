@@ -46,7 +46,10 @@ const KeyValue = Message.extend({ losses }).openapi("KeyValue");
 
 /** A page of keys. */
 export const KeyPage = z.object({
-  messages: z.array(Message).describe("The latest message of each key. Deleted keys are omitted"),
+  messages: z.array(Message).describe(
+    "The latest message of each key. Deleted keys are omitted. " +
+      "A key whose lookup is a `conflict` has one message for each partition",
+  ),
   next: z.string().nullable().describe("`after` for the next page; null on the last page"),
   hasLargeKeys: z.boolean().optional().describe(
     "Present if keys larger than 6,000 bytes were omitted",
@@ -103,7 +106,7 @@ export const KEY_ROUTES: readonly Route[] = [
     id: "lookUpKey",
     summary: "Get the latest value of a key",
     description:
-      "Requires a compacted topic. If the key is in several partitions, the latest timestamp wins. " +
+      "Requires a compacted topic. Returns 409 `conflict` if different partitioners have put the key into several partitions. " +
       "Returns 404 `unknownKey` if the key has no value or was deleted. With `decode`, a key is also found by its JSON.",
     params: TopicPath.extend({ key: keyInUrl }),
     query: z.object({
@@ -166,8 +169,8 @@ function unknownKey(text: string, { shadowedIn, losses }: KeyLookupResult): Http
   if (shadowedIn.length > 0) {
     const partition = shadowedIn[0];
     sentences.push(
-      `Partition ${partition} still has an older value, which returns when compaction removes ` +
-        "the tombstone: delete the key over HTTP, without a partition",
+      `Partition ${partition} still has an older value, which a tombstone in another partition ` +
+        "hides. To erase it, delete the key over HTTP, without a partition",
     );
   }
   if (losses.length > 0) {

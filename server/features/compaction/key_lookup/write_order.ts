@@ -1,0 +1,123 @@
+/**
+ * Decides which of a key's messages in several partitions is the newest. Pure.
+ *
+ * Offsets order only the messages of one partition, and timestamps come from the writers' clocks.
+ * But if a topic has one partitioner, a key moves only when partitions are added. Its partition
+ * then tells in which *era* it was written, which is the period of one partition count.
+ *
+ * For example, a topic grew from 2 to 3 partitions, and a key's hash is 4. Its message in partition
+ * 0 (4 mod 2) is from the first era, so the one in partition 1 (4 mod 3) is newer.
+ *
+ * No topic records its partitioner. So each usual one is tested against a sample of the topic's
+ * keys. If the topic has keys of two partitioners, none fits, and the order is unknown.
+ *
+ * @module
+ */
+
+import { crc32 } from "node:zlib";
+import { murmur2 } from "../../../../wire/mod.ts";
+import type { EarlierCount } from "../../../metadata/mod.ts";
+
+/** The partition is the hash modulo the partition count. */
+const HASHES: readonly ((key: Uint8Array) => number)[] = [
+  // Java, franz-go, KafkaJS, kafka-python and Walrus.
+  (key) => murmur2(key) & 0x7fff_ffff,
+  // librdkafka.
+  (key) => crc32(key),
+  // FNV-1a: Sarama and kafka-go.
+  (key) => Math.abs(key.reduce((hash, byte) => Math.imul(hash ^ byte, 0x0100_0193), -0x7ee3_623b)),
+];
+
+/** A few keys can fit a partitioner by chance. This many are taken as proof. */
+const PROOF_KEYS_MIN = 8;
+/**
+ * How far a timestamp may lie after the end of its era, in milliseconds. A producer may take five
+ * minutes to learn a new partition count, and its clock may be an hour ahead.
+ */
+const LATE_MS_MAX = 65 * 60_000;
+
+/** A key's latest message in one partition. */
+export interface Write {
+  readonly partition: number;
+  readonly timestampMs: number;
+}
+
+/** What is known about the placement of a topic's keys. */
+export interface Placement {
+  readonly partitions: number;
+  /** Newest first. */
+  readonly earlierCounts: readonly EarlierCount[];
+  /** Some keys of the topic, each with a partition that has it. */
+  readonly sample: readonly { key: Uint8Array; partition: number }[];
+}
+
+/** Returns the write with the latest timestamp. */
+export function latestOf<W extends Write>(writes: readonly W[]): W {
+  return writes.reduce((latest, each) => each.timestampMs >= latest.timestampMs ? each : latest);
+}
+
+/** Returns the newest of a key's writes, or `null` if their order is unknown. */
+export function newestWriteOf<W extends Write>(
+  key: Uint8Array,
+  writes: readonly W[],
+  { earlierCounts, partitions, sample }: Placement,
+): W | null {
+  const current = { partitions, untilMs: Infinity };
+  for (const hashOf of HASHES) {
+    const moved = sample.map(({ key, partition }) => ({ hash: hashOf(key), partition }))
+      .filter(({ hash, partition }) => hash % partitions !== partition);
+    const isGuessed = earlierCounts.length === 0;
+    const earlier = isGuessed ? guessedCounts(moved, partitions) : earlierCounts;
+    const fits = moved.every(({ hash, partition }) =>
+      earlier.some((era) => hash % era.partitions === partition)
+    );
+    if (!fits) continue;
+    const hash = hashOf(key);
+    const newest = newestByEra(writes, [current, ...earlier], (count, at) => hash % count === at);
+    const isProven = isGuessed || sample.length >= PROOF_KEYS_MIN;
+    if (newest !== null && (isProven || newest === latestOf(writes))) return newest;
+  }
+  // With an unknown partitioner, only the time of each growth separates the eras.
+  return newestByEra(writes, [current, ...earlierCounts], (count, at) => at < count);
+}
+
+/**
+ * Returns the earlier count that explains where the moved keys are, if there is one. A mirrored or
+ * imported topic may have grown before it was copied.
+ */
+function guessedCounts(
+  moved: readonly { hash: number; partition: number }[],
+  partitions: number,
+): EarlierCount[] {
+  for (let count = 1; count < partitions && moved.length >= PROOF_KEYS_MIN; count++) {
+    if (moved.every(({ hash, partition }) => hash % count === partition)) {
+      // Partition 0 of a topic that never grew may simply have been named by its writer.
+      return count === 1 ? [] : [{ partitions: count, untilMs: Infinity }];
+    }
+  }
+  return [];
+}
+
+/**
+ * Returns the only write of the newest era, or `null`. If a write's partition fits several eras,
+ * its timestamp chooses among them.
+ *
+ * @param eras Newest first.
+ * @param fits Whether the key belongs in partition `at` of `count` partitions.
+ */
+function newestByEra<W extends Write>(
+  writes: readonly W[],
+  eras: readonly EarlierCount[],
+  fits: (count: number, at: number) => boolean,
+): W | null {
+  const ages = writes.map(({ partition, timestampMs }) => {
+    const possible = [...eras.keys()].filter((age) =>
+      fits(eras[age]!.partitions, partition) && timestampMs <= eras[age]!.untilMs + LATE_MS_MAX
+    );
+    return possible.find((age) => timestampMs >= (eras[age + 1]?.untilMs ?? 0)) ??
+      possible.at(-1) ?? NaN;
+  });
+  const youngest = Math.min(...ages);
+  const newest = writes.filter((_, index) => ages[index] === youngest);
+  return newest.length === 1 ? newest[0]! : null;
+}
