@@ -24,7 +24,7 @@ import { BatchReader } from "./records.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
 import { runSync, type Steps } from "../../world/mod.ts";
 import { decompressInSteps } from "./codecs.ts";
-import { hasLz4HeaderChecksum } from "./lz4_frame.ts";
+import { hasLz4Checksums, hasLz4HeaderChecksum } from "./lz4_frame.ts";
 import { zstdFramesOf } from "./zstd_frames.ts";
 
 /** Fixed cost of a check, expressed in bytes, for an uncompressed and for a compressed batch. */
@@ -99,7 +99,11 @@ export function* validateInSteps(
 ): Steps<RecordSummary> {
   const codec = codecOf(batch);
   try {
-    const bytes = yield* decompressInSteps(codec, batch.subarray(BATCH_HEADER_BYTES), { allocate });
+    const compressed = batch.subarray(BATCH_HEADER_BYTES);
+    const bytes = yield* decompressInSteps(codec, compressed, { allocate });
+    if (codec === "lz4" && !hasLz4Checksums(compressed, bytes)) {
+      throw new RecordBatchError("INVALID_RECORD", "A checksum of the LZ4 frame is wrong.");
+    }
     return yield* summarize(new BatchReader(batch, { bytes }), bytes.length);
   } catch (error) {
     if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;

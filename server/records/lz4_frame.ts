@@ -1,6 +1,6 @@
 /**
- * The subset of the LZ4 frame format that Kafka clients use. The checksums of blocks and
- * content are not verified, because the batch checksum covers the same bytes.
+ * The subset of the LZ4 frame format that Kafka clients use. Only validation verifies its
+ * checksums. Reads rely on the batch checksum, which covers the same bytes.
  *
  * | bytes  | field                                                                                          |
  * | ------ | ---------------------------------------------------------------------------------------------- |
@@ -30,6 +30,7 @@ const HEADER_BYTES = 7;
 const IS_INDEPENDENT = 0x20;
 const HAS_BLOCK_CHECKSUM = 0x10;
 const HAS_CONTENT_SIZE = 0x08;
+const HAS_CONTENT_CHECKSUM = 0x04;
 const HAS_DICTIONARY = 0x01;
 const CHECKSUM_BYTES = 4;
 const LENGTH_BYTES = 4;
@@ -80,19 +81,51 @@ export function requireIndependentBlocks(compressed: Uint8Array): void {
 
 /** Whether the header's checksum is the second byte of its xxHash32. The frame must be complete. */
 export function hasLz4HeaderChecksum(compressed: Uint8Array): boolean {
-  const view = new DataView(compressed.buffer, compressed.byteOffset, compressed.byteLength);
-  const rotated = (value: number, bits: number) => value << bits | value >>> 32 - bits;
-  const [p1, p2, p3, p4, p5] = XXHASH_PRIMES;
   const end = headerBytesOf(compressed[FLAGS_AT]!) - 1;
-  let hash = p5 + end - FLAGS_AT;
-  let at = FLAGS_AT;
-  for (; at + 4 <= end; at += 4) {
-    hash = Math.imul(rotated(hash + Math.imul(view.getInt32(at, true), p3), 17), p4);
+  return (xxHash32(compressed.subarray(FLAGS_AT, end)) >>> 8 & 255) === compressed[end];
+}
+
+/** Whether the frame's optional checksums of its blocks and its `content` are right. */
+export function hasLz4Checksums(compressed: Uint8Array, content: Uint8Array): boolean {
+  const flags = compressed[FLAGS_AT]!;
+  const isAt = (at: number, bytes: Uint8Array) =>
+    at + CHECKSUM_BYTES <= compressed.length &&
+    viewOf(compressed).getInt32(at, true) === xxHash32(bytes);
+  let at = headerBytesOf(flags);
+  for (const { bytes } of blocksOf(compressed)) {
+    at += LENGTH_BYTES + bytes.length;
+    if ((flags & HAS_BLOCK_CHECKSUM) === 0) continue;
+    if (!isAt(at, bytes)) return false;
+    at += CHECKSUM_BYTES;
   }
-  for (; at < end; at++) hash = Math.imul(rotated(hash + Math.imul(compressed[at]!, p5), 11), p1);
-  hash = Math.imul(hash ^ hash >>> 15, p2);
-  hash = Math.imul(hash ^ hash >>> 13, p3);
-  return ((hash ^ hash >>> 16) >>> 8 & 255) === compressed[end];
+  return (flags & HAS_CONTENT_CHECKSUM) === 0 || isAt(at + LENGTH_BYTES, content);
+}
+
+/** Returns XXH32 with seed 0, as a signed integer. */
+function xxHash32(bytes: Uint8Array): number {
+  const view = viewOf(bytes);
+  const [p1, p2, p3, p4, p5] = XXHASH_PRIMES;
+  const { imul } = Math;
+  const rotated = (value: number, bits: number) => value << bits | value >>> 32 - bits;
+  const lanes = Int32Array.of(p1 + p2, p2, 0, -p1);
+  let at = 0;
+  for (const end = bytes.length & ~15; at < end; at += 4) {
+    const lane = at >> 2 & 3;
+    lanes[lane] = imul(rotated(lanes[lane]! + imul(view.getInt32(at, true), p2) | 0, 13), p1);
+  }
+  const merged = [1, 7, 12, 18].reduce((sum, bits, lane) => sum + rotated(lanes[lane]!, bits), 0);
+  let hash = (at === 0 ? p5 : merged) + bytes.length;
+  for (; at + 4 <= bytes.length; at += 4) {
+    hash = imul(rotated(hash + imul(view.getInt32(at, true), p3), 17), p4);
+  }
+  for (; at < bytes.length; at++) hash = imul(rotated(hash + imul(bytes[at]!, p5), 11), p1);
+  hash = imul(hash ^ hash >>> 15, p2);
+  hash = imul(hash ^ hash >>> 13, p3);
+  return hash ^ hash >>> 16;
+}
+
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 function headerBytesOf(flags: number): number {
@@ -155,7 +188,7 @@ export function compressLz4Frame(bytes: Uint8Array): Uint8Array {
 }
 
 function blocksOf(compressed: Uint8Array): Block[] {
-  const view = new DataView(compressed.buffer, compressed.byteOffset, compressed.byteLength);
+  const view = viewOf(compressed);
   const flags = view.getUint8(FLAGS_AT);
   const blockBytesMax = BLOCK_BYTES_MAX[view.getUint8(BLOCK_SIZE_AT) >>> 4];
   if (view.getUint32(0, true) !== MAGIC || flags >>> 6 !== 1 || blockBytesMax === undefined) {

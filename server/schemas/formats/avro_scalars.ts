@@ -5,6 +5,7 @@
  */
 
 import { Buffer } from "node:buffer";
+import avro from "avsc";
 import { decimalBytes, decimalText, isNumber, shortFloat, unscaledOf } from "./numbers.ts";
 
 /** The attributes of a scalar's schema. */
@@ -27,6 +28,8 @@ export interface Scalar {
 }
 
 const UUID_PARTS = /^(.{8})(.{4})(.{4})(.{4})/;
+/** The unsigned little-endian numbers of a `duration`. */
+const DURATION_FIELDS = ["months", "days", "millis"] as const;
 /** Nanoseconds per unit. */
 const UNITS: Readonly<Record<string, bigint>> = {
   millis: 1_000_000n,
@@ -83,6 +86,8 @@ export function scalarOf(schema: ScalarSchema): Scalar {
     };
   }
   if (logicalType === "decimal") return decimalOf({ ...schema, scale: Number(schema.scale ?? 0) });
+  if (logicalType === "big-decimal" && type === "bytes") return bigDecimal();
+  if (logicalType === "duration" && size === 4 * DURATION_FIELDS.length) return duration();
   if (logicalType === "uuid" && size === 16) {
     return {
       expected: "a UUID",
@@ -108,6 +113,41 @@ function decimalOf({ precision = Infinity, scale = 0, size }: ScalarSchema): Sca
       const unscaled = unscaledOf(json, scale);
       const fits = unscaled !== undefined && `${unscaled}`.replace("-", "").length <= precision;
       return fits ? Buffer.from(decimalBytes(unscaled, size)) : undefined;
+    },
+  };
+}
+
+/** The bytes have the unscaled value and the scale, as a record would. */
+function bigDecimal(): Scalar {
+  const fields = [{ name: "unscaled", type: "bytes" }, { name: "scale", type: "int" }];
+  const parts = avro.Type.forSchema({ type: "record", name: "BigDecimal", fields });
+  return {
+    expected: "a number",
+    print: (value: Buffer) => {
+      const { scale, unscaled } = parts.fromBuffer(value);
+      return decimalText(unscaled, scale);
+    },
+    parse: (json) => {
+      const [, fraction = "", exponent = 0] = /(?:\.(\d+))?(?:e(.+))?$/i.exec(`${json}`)!;
+      const scale = fraction.length - Number(exponent);
+      const unscaled = unscaledOf(json, scale);
+      if (unscaled === undefined) return undefined;
+      return parts.toBuffer({ unscaled: Buffer.from(decimalBytes(unscaled)), scale });
+    },
+  };
+}
+
+function duration(): Scalar {
+  return {
+    expected: `an object with the integers ${DURATION_FIELDS.join(", ")}`,
+    print: (value: Buffer) =>
+      `{${DURATION_FIELDS.map((name, at) => `"${name}":${value.readUInt32LE(4 * at)}`).join()}}`,
+    parse: (json: Record<string, unknown>) => {
+      const bytes = Buffer.alloc(4 * DURATION_FIELDS.length);
+      for (const [at, name] of DURATION_FIELDS.entries()) {
+        bytes.writeUInt32LE(Number(unscaledOf(json[name]) ?? -1), 4 * at);
+      }
+      return Object.keys(json).length === DURATION_FIELDS.length ? bytes : undefined;
     },
   };
 }

@@ -38,6 +38,12 @@ Deno.test("Avro's scalars are exact in both directions", () => {
     ["float", "0.1", "cdcccc3d"],
     ["double", '"-Infinity"', "000000000000f0ff"],
     ["bytes", '"AP8="', "0400ff"],
+    [{ type: "bytes", logicalType: "big-decimal" }, "1.50", "0804009604"],
+    [
+      { type: "fixed", name: "D", size: 12, logicalType: "duration" },
+      '{"months":1,"days":2,"millis":256}',
+      "010000000200000000010000",
+    ],
     [{ type: "bytes", logicalType: "decimal", precision: 4, scale: 2 }, "-1.30", "04ff7e"],
     [
       { type: "fixed", name: "F", size: 3, logicalType: "decimal", precision: 4, scale: 3 },
@@ -306,4 +312,13 @@ Deno.test("JSON Schema accepts the patterns of other validators", () => {
     assert.equal(JSON.parse(decode(encode(JSON.stringify(value)))), value);
     assert.throws(() => encode('"?"'), /does not match/);
   }
+});
+
+Deno.test("Protobuf keeps negative zero in a field with presence", () => {
+  const { decode, encode } = codecOf(
+    "PROTOBUF",
+    'syntax = "proto3"; message M { optional double d = 1; }',
+  );
+  assert.equal(decode("00090000000000000080"), '{"d":-0.0}');
+  assert.equal(encode('{"d":-0.0}'), "00090000000000000080");
 });

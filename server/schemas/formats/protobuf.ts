@@ -172,6 +172,7 @@ function isWellKnown({ fullName }: protobuf.Type): boolean {
 function shown(json: Members, type: protobuf.Type): unknown {
   if (isWellKnown(type)) {
     if (type.name.endsWith("Int64Value")) return new ExactNumber(`${json}`);
+    if (Object.is(json, -0)) return new ExactNumber("-0.0");
     if (type.name === "FloatValue" && typeof json === "number") return shortFloat(json);
     const packed = packedType(json, type);
     if (packed === null || isWellKnown(packed) || packed.fullName === DECIMAL) return json;
@@ -191,6 +192,7 @@ function shown(json: Members, type: protobuf.Type): unknown {
       extension ?? name,
       mapValues(value, field, (each) => {
         if (resolvedType instanceof protobuf.Type) return shown(each as Members, resolvedType);
+        if (Object.is(each, -0)) return new ExactNumber("-0.0");
         if (field.type === "float" && typeof each === "number") return shortFloat(each);
         return field.type in protobuf.types.long ? new ExactNumber(`${each}`) : each;
       }),
