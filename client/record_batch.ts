@@ -86,14 +86,19 @@ export class MessageCursor {
     return false;
   }
 
+  /** The current message's timestamp in Unix milliseconds, or `null` if it has none. */
+  get timestampMs(): number | null {
+    const ms = this.#hasAppendTime ? this.#baseMs : this.#baseMs + this.#deltaMs;
+    return ms >= 0 && Number.isSafeInteger(ms) ? ms : null;
+  }
+
   /** Returns the current message. Its bytes are views of `bytes`. */
   message(): ReceivedMessage {
-    const { bytes, offset, partition } = this;
-    const ms = this.#hasAppendTime ? this.#baseMs : this.#baseMs + this.#deltaMs;
+    const { bytes, offset, partition, timestampMs } = this;
     return new ReceivedMessage({
       partition,
       offset,
-      timestampMs: ms >= 0 && Number.isSafeInteger(ms) ? ms : null,
+      timestampMs,
       key: this.#keyBytes < 0 ? null : bytes.subarray(this.#keyAt, this.#keyAt + this.#keyBytes),
       headers: this.#headerCount === 0 ? NO_HEADERS : this.#headers(),
       value: this.#hasValue ? bytes.subarray(this.start, this.end) : null,

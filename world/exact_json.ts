@@ -87,3 +87,33 @@ export function endOfString(json: string, start: number): number {
     if (slashes % 2 === 0) return at;
   }
 }
+
+/**
+ * Returns a name that occurs twice in one object of valid JSON, or `null`. `JSON.parse()` would
+ * drop its first value.
+ *
+ * @param opaque The name of fields whose content isn't examined.
+ */
+export function repeatedNameIn(json: string, opaque?: string): string | null {
+  /** The names in each open object or array, or `null` if they aren't examined. */
+  const open: (Set<string> | null)[] = [];
+  for (let at = 0, start = 0, end = 0, name = ""; at < json.length; at++) {
+    const character = json[at];
+    if (character === '"') {
+      start = at;
+      end = endOfString(json, at);
+      at = end;
+    } else if (character === "}" || character === "]") {
+      open.pop();
+      name = "";
+    } else if (character === "{" || character === "[") {
+      open.push(name === opaque || open.at(-1) === null ? null : new Set());
+    } else if (character === ":" && open.at(-1)) {
+      name = json.slice(start + 1, end);
+      if (name.includes("\\")) name = JSON.parse(`"${name}"`);
+      if (open.at(-1)!.has(name)) return name;
+      open.at(-1)!.add(name);
+    }
+  }
+  return null;
+}

@@ -19,7 +19,7 @@
 import { isUtf8 } from "node:buffer";
 import type { Message } from "../../client/mod.ts";
 import type { DecodedParts } from "../../server/protocols/http/api.ts";
-import { endOfString, errorMessage, printableJson } from "../../world/mod.ts";
+import { errorMessage, printableJson, repeatedNameIn } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import type { OutputBuffer } from "./output_buffer.ts";
 
@@ -98,8 +98,9 @@ function writeBytes(
 /** Parses a line. @throws {FailureError} with the field and its value, if it is not understood. */
 export function parseJsonLine(text: string): LineMessage {
   const line = objectOf(parseLine(text, JSON.parse), { name: "the line", known: MESSAGE_FIELDS });
-  if (nameCountOfText(text) !== nameCountOf(line)) {
-    throw new FailureError("the line repeats a field, and only one value could be stored");
+  const repeated = repeatedNameIn(text);
+  if (repeated !== null) {
+    throw new FailureError(`the line repeats the field ${excerptOf(repeated)}: keep one value`);
   }
   const value = bytesOf(line, "text", "base64");
   if (value === undefined) throw new FailureError('the field "text" or "base64" is missing');
@@ -137,25 +138,6 @@ export function textBytes(name: string, value: unknown): Uint8Array {
   if (typeof value !== "string") throw fieldError(name, value, "a string");
   if (!value.isWellFormed()) throw fieldError(name, value, "text without a lone surrogate");
   return Buffer.from(value);
-}
-
-/** Counts the colons outside of strings. `JSON.parse` keeps only the last of two equal names. */
-function nameCountOfText(json: string): number {
-  let count = 0;
-  for (let at = 0; at < json.length; at++) {
-    if (json[at] === '"') at = endOfString(json, at);
-    else if (json[at] === ":") count++;
-  }
-  return count;
-}
-
-function nameCountOf(json: unknown): number {
-  if (typeof json !== "object" || json === null) return 0;
-  const values = Object.values(json);
-  return values.reduce(
-    (sum, each) => sum + nameCountOf(each),
-    Array.isArray(json) ? 0 : values.length,
-  );
 }
 
 function objectOf(

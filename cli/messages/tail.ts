@@ -9,7 +9,6 @@ import type { OffsetRange, TailOptions, WalrusClient } from "../../client/mod.ts
 import { MessageCursor } from "../../client/record_batch.ts";
 import { ranges } from "../../client/tail.ts";
 import { splitPartition } from "../../wire/mod.ts";
-import type { MessagePage } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { EXIT, FailureError, type Output } from "../common/mod.ts";
 import type { ShellDeps } from "../shell/parts.ts";
@@ -18,9 +17,7 @@ import type { PrintedMessage } from "./json_lines.ts";
 import { MessagePrinter } from "./printer.ts";
 import { decodeAll, isDecoding } from "./schemas.ts";
 import { filterQueryOf, search } from "./search.ts";
-
-/** Maximum number of concurrent timestamp lookups. */
-const LOOKUPS_IN_FLIGHT = 8;
+import { endsOfRange, offsetsAt, type TimeRange } from "./time_offsets.ts";
 
 /** The arguments of a command that prints messages. */
 export interface ReadOptions<Flags> {
@@ -36,14 +33,22 @@ export async function tail(client: WalrusClient, options: ReadOptions<TailFlags>
   const { countOnly, group, until } = flags;
   const follow = flags.follow && until === undefined && !countOnly;
   const from = flags.from ?? flags.since ?? (follow && group === undefined ? "latest" : "earliest");
-  const sink = new Sink(output, flags);
+  // A group can't omit messages, so its times are only positions.
+  const untilMs = group === undefined && until instanceof Date ? until.getTime() : Infinity;
+  const hasSince = group === undefined && (flags.since !== undefined || untilMs < Infinity);
+  const sinceMs = hasSince && from instanceof Date ? from.getTime() : -Infinity;
+  const sink = new Sink(output, { ...flags, sinceMs, untilMs });
   if (output.isTerminal && from === "latest" && follow && group === undefined) {
     const start = flags.count ? `-${flags.count}` : "earliest";
     sink.report(`Waiting for new messages. For older ones, add --from ${start}`);
   }
   const range = {
     from: from instanceof Date ? await offsetsAt(client, { name, time: from }) : from,
-    until: until instanceof Date ? await offsetsAt(client, { name, time: until }) : until,
+    until: untilMs < Infinity
+      ? await endsOfRange(client, { name, signal, sinceMs, untilMs })
+      : until instanceof Date
+      ? await offsetsAt(client, { name, time: until })
+      : until,
     follow,
     signal,
     onError: ({ message }: Error) => sink.report(message),
@@ -96,7 +101,7 @@ async function printRanges(
     const cursor = new MessageCursor(range.bytes, range);
     if (hasDecoding) {
       const messages = function* () {
-        for (let left = sink.left; left > 0 && cursor.next(); left--) yield cursor.message();
+        for (let left = sink.left; left > 0 && sink.advance(cursor); left--) yield cursor.message();
       };
       for await (const batch of decodeAll(messages(), { client, topic })) {
         for (const message of batch) sink.print(message);
@@ -119,9 +124,11 @@ class Sink {
   readonly #output: Output;
   readonly #countMax: number;
   readonly #isCounting: boolean;
+  readonly #times: TimeRange;
   #lastError: string | undefined;
 
-  constructor(output: Output, flags: TailFlags) {
+  constructor(output: Output, flags: TailFlags & TimeRange) {
+    this.#times = flags;
     this.printer = new MessagePrinter(output, flags);
     this.#output = output;
     this.#countMax = flags.count ?? Infinity;
@@ -133,8 +140,18 @@ class Sink {
     return this.#countMax - this.count;
   }
 
+  /** Moves the cursor to the next message in the time range. Returns false at its end. */
+  advance(cursor: MessageCursor): boolean {
+    while (cursor.next()) if (this.#isInRange(cursor.timestampMs)) return true;
+    return false;
+  }
+
+  #isInRange(timestampMs: number | null | undefined): boolean {
+    return (timestampMs ?? -1) >= this.#times.sinceMs && (timestampMs ?? -1) < this.#times.untilMs;
+  }
+
   print(message: PrintedMessage): void {
-    if (this.left === 0) return;
+    if (this.left === 0 || !this.#isInRange(message.timestampMs)) return;
     const error = message.decoded?.value?.error;
     if (error !== undefined && error !== this.#lastError) {
       this.#lastError = error;
@@ -146,7 +163,7 @@ class Sink {
 
   printAll(cursor: MessageCursor): void {
     const message = () => cursor.message();
-    for (; this.count < this.#countMax && cursor.next(); this.count++) {
+    for (; this.count < this.#countMax && this.advance(cursor); this.count++) {
       if (!this.#isCounting) this.printer.printView(cursor, message);
     }
   }
@@ -162,29 +179,4 @@ class Sink {
     this.printer.flush();
     this.#output.error(`${this.#output.paintError("dim", printableText(line))}\n`);
   }
-}
-
-/**
- * Returns the offset of each partition's first message at or after `time`, or its end offset if
- * there is none.
- */
-async function offsetsAt(
-  client: WalrusClient,
-  { name, time }: { name: string; time: Date },
-): Promise<number[]> {
-  const { topic } = splitPartition(name)!;
-  const timeMs = Math.max(0, time.getTime());
-  // ⛔ List the end offsets first. Otherwise the tail would skip a message that arrives after a
-  // lookup.
-  const remaining = (await client.offsets(name)).values();
-  const offsets: number[] = [];
-  await Promise.all(Array.from({ length: LOOKUPS_IN_FLIGHT }, async () => {
-    for (const { lastStableOffset, partition } of remaining) {
-      const { messages, unreadable } = await client.http<MessagePage>(
-        `GET /v1/topics/${topic}/messages?partition=${partition}&time=${timeMs}&limit=1`,
-      );
-      offsets[partition] = messages[0]?.offset ?? unreadable[0]?.firstOffset ?? lastStableOffset;
-    }
-  }));
-  return offsets;
 }

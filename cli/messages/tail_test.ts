@@ -85,3 +85,17 @@ Deno.test("Each command that accepts --json prints JSON", () =>
     assert.equal((await cli("topics trim t 2026-02-31")).code, 2);
     assert.match((await cli("register t --config a=1\tb=2")).error, /each setting separately/);
   }));
+
+Deno.test("tail prints exactly the messages of a time range, whatever their order", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t");
+    const at = (minute: number) => `2026-01-01T10:${`${minute}`.padStart(2, "0")}:00Z`;
+    const messages = [5, 20, 59, 1, 21, 40].map((n) => ({ value: `m${n}`, timestamp: at(n) }));
+    await client.http("POST /v1/topics/t/messages", messages);
+    const printed = async (flags: string) =>
+      (await cli(`tail t ${flags}`)).out.replaceAll("\n", " ");
+    assert.equal(await printed(`--until ${at(30)}`), "m5 m20 m1 m21 ");
+    assert.equal(await printed(`--from ${at(10)} --until ${at(30)} --search m`), "m20 m21 ");
+    assert.equal(await printed(`--since ${at(10)} --no-follow`), "m20 m59 m21 m40 ");
+    assert.equal(await printed(`--until ${at(30)} --group g`), "m5 m20 ");
+  }));

@@ -1,48 +1,59 @@
 /**
- * Appends the messages of HTTP requests as record batches. A request becomes one batch per
- * partition, so the append to each partition is atomic. A line stream becomes a sequence of
- * batches.
+ * Appends individual messages for a protocol whose clients don't build record batches. It chooses
+ * their partitions, applies an idempotency key, and copies tombstones. A request becomes one batch
+ * per partition, so the append to each partition is atomic.
+ *
+ * It takes the caller's `Broker`, so that ACLs, quotas and memory limits apply to each step.
  *
  * @module
  */
 
 import { createHash } from "node:crypto";
-import { partitionOfKey } from "../../../../wire/mod.ts";
-import { type Crc32c, TooLargeError } from "../../../../storage/mod.ts";
-import { type Clock, LineReader, NotTextError } from "../../../../world/mod.ts";
-import type { Broker } from "../../../broker/mod.ts";
-import { errorCodeOf, explicitValueOf, UnknownTopicError } from "../../../common/mod.ts";
+import { partitionOfKey } from "../../wire/mod.ts";
+import { type Crc32c, TooLargeError } from "../../storage/mod.ts";
+import type { Clock } from "../../world/mod.ts";
+import { errorCodeOf, OutcomeUnknownError, UnknownTopicError, wireMessage } from "../common/mod.ts";
 import {
   type BatchProducer,
   BatchWriter,
   type Message,
   RecordBatchError,
   setSequenceHint,
-} from "../../../records/mod.ts";
-import { parsePartitionName, partitionName, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
-import { type OrderedAppends, ruleViolationOf } from "../../../partitions/mod.ts";
-import { problemWithHeaders } from "../../../features/queues/mod.ts";
-import { HttpError, invalidRequest, problemOf, withDetail } from "./problems.ts";
-import type { RouteCall } from "./routes.ts";
-import type { LinesPosition, MessagePosition } from "./schemas.ts";
+} from "../records/mod.ts";
+import { parsePartitionName, partitionName } from "../metadata/mod.ts";
+import { type OrderedAppends, ruleViolationOf } from "../partitions/mod.ts";
+import { problemWithHeaders } from "../features/queues/mod.ts";
+import type { Broker } from "./broker.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
 
 /**
  * Headroom between the maximum batch size and the frame limit, for the request's other fields, in
  * bytes.
  */
-const BATCH_HEAD_BYTES = 64 * 1024;
-/**
- * Target size of a batch of lines, in bytes. A smaller batch is sent if no more input is available.
- */
-const LINES_BATCH_BYTES = 256 * 1024;
-/** Maximum number of in-flight batches per line stream. */
-const LINES_BATCHES_MAX = 8;
-/** Maximum record overhead per line, in bytes. */
-const LINE_HEAD_BYTES_MAX = 24;
+export const BATCH_HEAD_BYTES: number = 64 * 1024;
+/** Number of messages between two checks of the event loop's time budget. */
+const MESSAGES_PER_CHECK = 32;
+/** Number of appends that one request starts in an event loop turn. */
+const BATCHES_PER_TURN = 256;
 
-/** Error code for an `Idempotency-Key` that was already used with different messages. */
-const KEY_REUSED = "idempotencyKeyReused";
+/** A message breaks a rule of its topic or of queues. Nothing was stored. */
+export class InvalidMessageError extends Error {
+  override readonly name = "InvalidMessageError";
+}
+
+/** An idempotency key was already used with different messages. */
+export class KeyReusedError extends Error {
+  override readonly name = "KeyReusedError";
+  constructor(more = "") {
+    super(`this Idempotency-Key was already used with different messages: use a new key${more}`);
+  }
+}
+
+/** Where a message was stored. */
+interface MessagePosition {
+  partition: number;
+  offset: number;
+}
 
 /** Dependencies of the append functions. */
 export interface AppendDeps {
@@ -52,11 +63,6 @@ export interface AppendDeps {
   readonly maxFrameBytes: number;
   /** A number that identifies the connection. See `PartitionChooser.forConnection`. */
   readonly connection: number;
-}
-
-/** Returns the dependencies of a request's appends. */
-export function appendDepsOf({ broker, deps, session }: RouteCall): AppendDeps {
-  return { ...deps, broker, clock: session.client.clock, connection: session.number };
 }
 
 /** A message to append. */
@@ -70,7 +76,7 @@ export interface MessageToAppend extends Pick<Message, "headers" | "key" | "valu
 /**
  * Appends messages and returns the partition and offset of each.
  *
- * @throws the partition's error if nothing was stored, or {@link HttpError} after a partial write.
+ * @throws the partition's error if nothing was stored, or else `OutcomeUnknownError`.
  */
 export async function appendMessages(
   deps: AppendDeps,
@@ -99,15 +105,20 @@ export async function appendMessages(
   const appends = broker.openAppends();
   const positions: MessagePosition[] = new Array(messages.length);
   let stored = 0;
-  const results = await Promise.allSettled(
-    batchesOf(request, routing).map(async ({ indexes, ...batch }) => {
-      const firstOffset = await appendBatch(deps, { appends, ...batch });
+  const errors: unknown[] = [];
+  const sent: Promise<unknown>[] = [];
+  for (const { indexes, ...batch } of await batchesOf(deps, request, routing)) {
+    if (sent.length % BATCHES_PER_TURN === BATCHES_PER_TURN - 1) await clock.scheduler.rest();
+    const onStored = (firstOffset: number) => {
       stored += indexes.length;
       const { index: partition } = parsePartitionName(batch.partition);
       indexes.forEach((index, at) => positions[index] = { partition, offset: firstOffset + at });
-    }),
-  );
-  const errors = results.flatMap((result) => result.status === "rejected" ? [result.reason] : []);
+    };
+    sent.push(
+      appendBatch(deps, { appends, ...batch }).then(onStored, (error) => errors.push(error)),
+    );
+  }
+  await Promise.all(sent);
   if (errors.length > 0) throw errorOf(errors, { stored, all: messages.length });
   if (copies.length > 0) await appendCopies(deps, { appends, copies, timestampMs });
   return positions;
@@ -126,7 +137,7 @@ interface MessagesRequest {
  * is appended. Each partition checks them too, but by the time that one rejects its messages, other
  * partitions may have stored theirs.
  *
- * @throws {HttpError | RecordBatchError}
+ * @throws {InvalidMessageError | RecordBatchError}
  */
 async function validateForTopic(
   broker: Broker,
@@ -147,7 +158,7 @@ async function validateForTopic(
     if (error === null) continue;
     const text = `message ${index + 1}: ${error.message}. Nothing was stored`;
     const isInvalidRecord = error instanceof RecordBatchError && error.code === "INVALID_RECORD";
-    throw isInvalidRecord ? new RecordBatchError(error.code, text) : invalidRequest(text);
+    throw isInvalidRecord ? new RecordBatchError(error.code, text) : new InvalidMessageError(text);
   }
 }
 
@@ -192,9 +203,9 @@ async function routingOf(
     const routing = routingFor(count);
     const appends = deps.broker.openAppends();
     const found = await Promise.all(
-      batchesOf(request, routing).map(async ({ partition, producer, writer }) => {
+      (await batchesOf(deps, request, routing)).map(async ({ partition, producer, writer }) => {
         try {
-          const batch = encodeHttpBatch(deps, writer, producer);
+          const batch = encodeBatch(deps, writer, producer);
           setSequenceHint(batch, "isLookup");
           await appends.append(partition, batch);
           return true;
@@ -210,34 +221,40 @@ async function routingOf(
   return current === undefined ? { routed, count: 0 } : routingFor(current);
 }
 
-/**
- * Returns one batch for each partition. `indexes` are the positions of its messages in the request.
- */
-function batchesOf(
+/** The messages of a request for one partition. */
+interface PartitionBatch {
+  readonly partition: string;
+  /** The positions of its messages in the request. */
+  readonly indexes: number[];
+  readonly writer: BatchWriter;
+  readonly producer: BatchProducer | undefined;
+}
+
+/** Returns one batch for each partition. */
+async function batchesOf(
+  { clock: { scheduler } }: AppendDeps,
   { idempotencyKey, messages, timestampMs }: MessagesRequest,
   { count, routed }: Routing,
-): {
-  partition: string;
-  indexes: number[];
-  writer: BatchWriter;
-  producer: BatchProducer | undefined;
-}[] {
-  return Array.from(
-    Map.groupBy(routed.keys(), (index) => routed[index]!.partition),
-    ([partition, indexes]) => {
-      const batch = indexes.map((index) => messages[index]!);
-      const writer = new BatchWriter();
-      batch.forEach((message, offset) => writer.add({ timestampMs, ...message, offset }));
-      const producer = idempotencyKey === undefined
-        ? undefined
-        : producerOf(idempotencyKey, { batch, count });
-      return { partition, indexes, writer, producer };
-    },
-  );
+): Promise<PartitionBatch[]> {
+  const batches: PartitionBatch[] = [];
+  for (const [partition, indexes] of Map.groupBy(routed.keys(), (at) => routed[at]!.partition)) {
+    const writer = new BatchWriter();
+    const identity = idempotencyKey === undefined ? null : new KeyedBatch(idempotencyKey, count);
+    for (const index of indexes) {
+      if (index % MESSAGES_PER_CHECK === MESSAGES_PER_CHECK - 1 && scheduler.isTimeUp) {
+        await scheduler.next("request");
+      }
+      const { headers, key, value, timestampMs: ownMs = timestampMs } = messages[index]!;
+      writer.add({ offset: writer.count, timestampMs: ownMs, key, value, headers });
+      identity?.add(messages[index]!);
+    }
+    batches.push({ partition, indexes, writer, producer: identity?.finish() });
+  }
+  return batches;
 }
 
 /**
- * @throws {HttpError} if a queue control header is invalid. `index` is the message's index in the
+ * @throws {InvalidMessageError} if a queue control header is invalid. `index` is the message's index in the
  * request.
  */
 export function validateHeaders(
@@ -246,7 +263,7 @@ export function validateHeaders(
 ): void {
   const problem = problemWithHeaders(headers, dateMs);
   if (problem === null) return;
-  throw invalidRequest(`message ${index + 1}: ${problem}. Nothing was stored`);
+  throw new InvalidMessageError(`message ${index + 1}: ${problem}. Nothing was stored`);
 }
 
 /**
@@ -270,8 +287,8 @@ async function appendCopies(
     return appendBatch(deps, { appends, partition, writer });
   })).catch((cause) => {
     const detail = "the messages were stored, but a deleted key may still have a value in " +
-      `another partition (${problemOf(cause).detail}): retry the delete`;
-    throw new HttpError(504, "outcomeUnknown", detail, { cause });
+      `another partition (${wireMessage(cause)}): retry the delete`;
+    throw new OutcomeUnknownError(detail, { cause });
   });
 }
 
@@ -286,200 +303,19 @@ function errorOf(
   const unknown = errors.find((error) => errorCodeOf(error) === "outcomeUnknown");
   if (unknown !== undefined || stored === 0) return unknown ?? errors[0];
   // The key was already used with different messages, so a retry cannot succeed.
-  const conflict = errors.find((error) => problemOf(error).code === KEY_REUSED);
-  if (conflict !== undefined) {
-    return withDetail(conflict, `stored ${stored} of ${all} messages`);
+  const part = `stored ${stored} of ${all} messages`;
+  if (errors.some((error) => error instanceof KeyReusedError)) {
+    return new KeyReusedError(`: ${part}`);
   }
-  const { detail } = problemOf(errors[0]);
-  return new HttpError(
-    504,
-    "outcomeUnknown",
-    `stored ${stored} of ${all} messages; other partitions failed (${detail}): ` +
+  return new OutcomeUnknownError(
+    `${part}; other partitions failed (${wireMessage(errors[0])}): ` +
       "retry only if the request has an Idempotency-Key",
     { cause: errors[0] },
   );
 }
 
-/**
- * Appends each line of a stream as a message.
- * @throws {HttpError} with the number of lines that were stored.
- */
-export async function appendLines(
-  deps: AppendDeps,
-  topic: string,
-  { lines, onStored, partition: index }: {
-    lines: AsyncIterable<Uint8Array>;
-    /** Called with the number of body bytes that have been released. */
-    onStored: (bytes: number) => void;
-    partition: number | undefined;
-  },
-): Promise<LinesPosition> {
-  const partition = await partitionFor(deps, topic, { key: null, partition: index });
-  const { settings = {} } = await deps.broker.describeTopic(topic) ?? {};
-  const batchBytesMax = Math.min(
-    explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings) ?? Infinity,
-    deps.maxFrameBytes - BATCH_HEAD_BYTES,
-  );
-  const appender = new LineAppender(deps, { batchBytesMax, onStored, partition });
-  const reader = new LineReader({ lengthBytesMax: deps.maxFrameBytes });
-  const addLines = async () => {
-    for (let restBytes = reader.restBytes; reader.next(); restBytes = reader.restBytes) {
-      const line = reader.bytes.subarray(reader.start, reader.end);
-      if (!appender.hasRoomFor(line)) await appender.sendInOrder();
-      appender.add(line, restBytes - reader.restBytes);
-    }
-  };
-  try {
-    for await (const chunk of lines) {
-      reader.push(chunk);
-      await addLines();
-    }
-    reader.finish();
-    await addLines();
-    await appender.end();
-  } catch (error) {
-    await appender.end().catch(() => {});
-    const cause = error instanceof RangeError
-      ? new TooLargeError(`a line exceeds ${deps.maxFrameBytes} bytes`)
-      : error instanceof NotTextError
-      ? invalidRequest(error.message)
-      : error;
-    throw appender.errorFor(cause);
-  }
-  return appender.position;
-}
-
-/** Accumulates the lines of one stream into batches and pipelines their appends. */
-class LineAppender {
-  readonly #deps: AppendDeps;
-  readonly #partition: string;
-  readonly #batchBytesMax: number;
-  readonly #onStored: (bytes: number) => void;
-  readonly #appends: OrderedAppends;
-  readonly #inFlight: Set<Promise<void>> = new Set();
-  #writer = new BatchWriter();
-  #timestampMs = 0;
-  #bytes = 0;
-  #failure: { error: unknown } | null = null;
-  /** Resolves when all batches sent so far have completed. */
-  #settled: Promise<void> = Promise.resolve();
-  /** The offset range of the lines that were stored before the first failure. */
-  position: LinesPosition = { count: 0, partition: null, firstOffset: null, lastOffset: null };
-  /** Number of lines that were in flight when an earlier batch failed, and were stored anyway. */
-  #storedAfterFailure = 0;
-  /** Whether a batch that failed may have been stored. It need not be the first one that failed. */
-  #isOutcomeUnknown = false;
-
-  constructor(
-    deps: AppendDeps,
-    { batchBytesMax, onStored, partition }: {
-      /**
-       * Maximum batch size. Only a single oversized line can exceed it, and its batch is then
-       * rejected.
-       */
-      batchBytesMax: number;
-      onStored: (bytes: number) => void;
-      partition: string;
-    },
-  ) {
-    this.#deps = deps;
-    this.#partition = partition;
-    this.#batchBytesMax = batchBytesMax;
-    this.#onStored = onStored;
-    this.#appends = deps.broker.openAppends();
-  }
-
-  /** Whether the line fits into the current batch. */
-  hasRoomFor(line: Uint8Array): boolean {
-    const grownBytes = this.#writer.lengthBytes + line.length + LINE_HEAD_BYTES_MAX;
-    return this.#writer.count === 0 ||
-      (this.#bytes < LINES_BATCH_BYTES && grownBytes <= this.#batchBytesMax);
-  }
-
-  /** @param bodyBytes The size of the line in the body, with its line ending. */
-  add(line: Uint8Array, bodyBytes: number): void {
-    if (this.#failure !== null) throw this.#failure.error;
-    const offset = this.#writer.count;
-    if (offset === 0) {
-      const { clock } = this.#deps;
-      // Lines that arrived in the same read are added before this callback runs.
-      clock.soon(() => this.#send());
-      this.#timestampMs = Math.round(clock.wallMs());
-    }
-    this.#writer.addFields({ offset, timestampMs: this.#timestampMs }, [null, line]);
-    this.#bytes += bodyBytes;
-  }
-
-  /** Resolves when all lines are stored. */
-  async end(): Promise<void> {
-    this.#send();
-    await Promise.all(this.#inFlight);
-    if (this.#failure !== null) throw this.#failure.error;
-  }
-
-  /**
-   * Returns the error response for a streamed append that has failed with `cause`. Clients repeat a
-   * request after a 5xx or a 401, which would duplicate the lines that are already stored. So if
-   * any are stored, those errors become `outcomeUnknown`. Any error does if an append's outcome is
-   * unknown.
-   */
-  errorFor(cause: unknown): HttpError {
-    const storedLines = this.position.count;
-    const later = this.#storedAfterFailure;
-    const more = later === 0 ? "" : `, and ${later} after it`;
-    const error = withDetail(cause, `${storedLines} lines were stored before the error${more}`);
-    // After a 401, clients repeat the request with a new token.
-    const isRetried = error.status >= 500 || error.status === 401;
-    const isUnknown = this.#isOutcomeUnknown || (storedLines + later > 0 && isRetried);
-    return Object.assign(
-      isUnknown ? new HttpError(504, "outcomeUnknown", error.message, { cause }) : error,
-      { storedLines },
-    );
-  }
-
-  /** Sends the current batch and waits until another batch may be in flight. */
-  async sendInOrder(): Promise<void> {
-    this.#send();
-    while (this.#inFlight.size >= LINES_BATCHES_MAX) await Promise.race(this.#inFlight);
-  }
-
-  /**
-   * Sends nothing after a failure. Otherwise a client that resumes after the stored lines would
-   * create duplicates.
-   */
-  #send(): void {
-    const [writer, count, bytes] = [this.#writer, this.#writer.count, this.#bytes];
-    if (count === 0 || this.#failure !== null) return;
-    this.#writer = new BatchWriter(Math.min(writer.lengthBytes, LINES_BATCH_BYTES));
-    this.#bytes = 0;
-    const batch = { appends: this.#appends, partition: this.#partition, writer };
-    const sent = appendBatch(this.#deps, batch);
-    sent.catch(() => {}); // handled below, in order
-    const settled = this.#settled.then(() => sent).then((offset) => {
-      if (this.#failure !== null) {
-        this.#storedAfterFailure += count;
-        return;
-      }
-      this.position = {
-        count: this.position.count + count,
-        partition: parsePartitionName(this.#partition).index,
-        firstOffset: this.position.firstOffset ?? offset,
-        lastOffset: offset + count - 1,
-      };
-    }).catch((error) => {
-      this.#failure ??= { error };
-      this.#isOutcomeUnknown ||= errorCodeOf(error) === "outcomeUnknown";
-    }).finally(() => {
-      this.#onStored(bytes);
-      this.#inFlight.delete(settled);
-    });
-    this.#settled = settled;
-    this.#inFlight.add(settled);
-  }
-}
-
-/** Returns the offset of the first message. */
-async function appendBatch(
+/** Appends one batch, and returns the offset of its first message. */
+export async function appendBatch(
   deps: AppendDeps,
   { appends, partition, producer, writer }: {
     appends: OrderedAppends;
@@ -488,19 +324,19 @@ async function appendBatch(
     writer: BatchWriter;
   },
 ): Promise<number> {
-  const batch = encodeHttpBatch(deps, writer, producer);
+  const batch = encodeBatch(deps, writer, producer);
   // An idempotency key has only this batch in the partition.
   if (producer !== undefined) setSequenceHint(batch, "isOldest");
   try {
     return await appends.append(partition, batch);
   } catch (error) {
     if (producer === undefined || errorCodeOf(error) !== "outOfOrderSequence") throw error;
-    throw keyReusedError();
+    throw new KeyReusedError();
   }
 }
 
 /** Encodes a batch. @throws {TooLargeError} if it exceeds the frame limit. */
-export function encodeHttpBatch(
+export function encodeBatch(
   deps: AppendDeps,
   writer: BatchWriter,
   producer: BatchProducer | undefined,
@@ -518,12 +354,6 @@ export function checkBatchSize(
   throw new TooLargeError(
     `batch of ${batch.length} bytes exceeds the limit of ${limitBytes} bytes`,
   );
-}
-
-/** Returns the error for an `Idempotency-Key` that was already used with a different request. */
-export function keyReusedError(): HttpError {
-  const detail = "this Idempotency-Key was already used with different messages: use a new key";
-  return new HttpError(409, KEY_REUSED, detail);
 }
 
 /**
@@ -566,25 +396,32 @@ export async function partitionFor(
  * partitions were added, a retry tries each earlier count to find its first attempt
  * ({@link routingOf}). Only the count that the first attempt used may match.
  */
-function producerOf(
-  idempotencyKey: string,
-  { batch, count }: { batch: readonly MessageToAppend[]; count: number },
-): BatchProducer {
-  const content = createHash("sha256").update(`${count};`);
-  for (const { headers, key, timestampMs, value } of batch) {
-    const fields = [key, value, ...headers.flatMap(({ name, value }) => [name, value])];
-    for (const field of fields) {
+class KeyedBatch {
+  readonly #key: string;
+  readonly #content: ReturnType<typeof createHash>;
+
+  constructor(idempotencyKey: string, count: number) {
+    this.#key = idempotencyKey;
+    this.#content = createHash("sha256").update(`${count};`);
+  }
+
+  add({ headers, key, timestampMs, value }: MessageToAppend): void {
+    const content = this.#content;
+    for (const field of [key, value, ...headers.flatMap(({ name, value }) => [name, value])]) {
       content.update(`${field?.length ?? -1} `);
       if (field !== null) content.update(field);
     }
     // Only an explicit timestamp counts, because the default differs on each retry.
     content.update(timestampMs === undefined ? ";" : `@${timestampMs};`);
   }
-  return {
-    producerId: hashOf(createHash("sha256").update(idempotencyKey)) >> 1n,
-    producerEpoch: 0,
-    baseSequence: Number(hashOf(content) >> 33n),
-  };
+
+  finish(): BatchProducer {
+    return {
+      producerId: hashOf(createHash("sha256").update(this.#key)) >> 1n,
+      producerEpoch: 0,
+      baseSequence: Number(hashOf(this.#content) >> 33n),
+    };
+  }
 }
 
 /** Returns the first 64 bits of the digest. */

@@ -13,6 +13,8 @@ export * from "./broker_types.ts";
 export * from "./cluster_broker.ts";
 export { isValidInAllProtocols, KAFKA_OFFSETS_TOPIC } from "./topic_admin.ts";
 export type { ReassignmentTarget, TopicReplication } from "./reassignments.ts";
+export * from "./message_appends.ts";
+export * from "./tombstone_copies.ts";
 export * from "./topic_settings.ts";
 export * from "./unavailable_broker.ts";
 export * from "./user_admin.ts";

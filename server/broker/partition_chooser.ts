@@ -116,13 +116,14 @@ export class TopicPartitions implements PartitionChooser {
     name: string,
     { key, connection, owner }: { key: Uint8Array | null; connection: number; owner?: string },
   ): Promise<string> {
-    let names = await this.allOf(name);
     if (isTopic(name) && this.#topic(name) === undefined) {
-      await this.#deps.maybeCreate(name, owner);
-      names = await this.allOf(name);
+      await this.allOf(name);
+      if (this.#topic(name) === undefined) await this.#deps.maybeCreate(name, owner);
+      await this.allOf(name);
     }
-    if (key === null) return this.forConnection(name, connection);
-    return names[partitionOfKey(key, names.length)]!;
+    const partitions = this.#topic(name)?.partitions ?? [];
+    if (key === null || partitions.length < 2) return this.forConnection(name, connection);
+    return partitions[partitionOfKey(key, partitions.length)]!.name;
   }
 
   async recentCounts(name: string): Promise<number[]> {

@@ -2,17 +2,17 @@
  * Copies a tombstone to every partition that contains its key (docs/internals/key-lookups.md).
  *
  * A key can be in several partitions if partitions were added or clients use different
- * partitioners. Compaction works per partition. A single tombstone would shadow the other values
- * only until compaction removes it, and then the key would reappear.
+ * partitioners. Compaction works per partition. A single tombstone would only hide the other values,
+ * and never erase them.
  *
  * @module
  */
 
-import { TooLargeError } from "../../../../storage/mod.ts";
-import type { Broker } from "../../../broker/mod.ts";
-import type { Message } from "../../../records/mod.ts";
-import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
-import { TOMBSTONE_COPY_HEADER } from "../../../features/compaction/key_lookup/mod.ts";
+import { TooLargeError } from "../../storage/mod.ts";
+import type { Broker } from "./broker.ts";
+import type { Message } from "../records/mod.ts";
+import { parsePartitionName, partitionName } from "../metadata/mod.ts";
+import { TOMBSTONE_COPY_HEADER } from "../features/compaction/key_lookup/mod.ts";
 
 /** Maximum record overhead of a copy, excluding its key, in bytes. */
 const COPY_OVERHEAD_BYTES = 64;

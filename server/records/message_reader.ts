@@ -104,6 +104,15 @@ export class MessageReader {
     return this.#batch?.header.producerEpoch ?? -1;
   }
 
+  /** Start of the current message's key, value and headers in `bytes`. */
+  get fieldsStart(): number {
+    return this.#batch?.fieldsAt ?? this.start;
+  }
+
+  get fieldsEnd(): number {
+    return this.#batch?.recordEnd ?? this.end;
+  }
+
   get hasHeaders(): boolean {
     return (this.#batch?.headerCount ?? 0) > 0;
   }

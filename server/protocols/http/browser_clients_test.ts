@@ -36,10 +36,10 @@ Deno.test("A JSON value is stored exactly as it is written", async () => {
   ];
   for (const value of values) {
     const fields =
-      `"value":0,"headers":[{"name":"value","value":"x"}], "v\\u0061lue" : ${value} ,"key":"value"`;
+      `"headers":[{"name":"value","value":"x"}], "v\\u0061lue" : ${value} ,"key":"value"`;
     await send(`POST ${MESSAGES}`, ` {${fields}}`);
     await send(`POST ${MESSAGES}`, `[{"value":{"base64":"YQ=="}},{${fields}}]`);
-    await send("POST /v1/transactions", `{"messages":[],"messages":[{"topic":"t",${fields}}]}`);
+    await send("POST /v1/transactions", `{"messages":[{"topic":"t",${fields}}]}`);
   }
   assert.equal((await send(`POST ${MESSAGES}`, '{"value":{"base64":"?"}}')).outcome[0], 400);
   const { messages } = JSON.parse((await send(`GET ${MESSAGES}?offset=0`, null)).text);

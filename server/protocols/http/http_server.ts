@@ -34,6 +34,7 @@ import type { HttpDeps } from "./common/http_deps.ts";
 import type { App } from "./common/routes.ts";
 import { BufferedResponse, HeaderFields, LazyRequest } from "./common/exchange.ts";
 import { BatchOrder } from "./common/batch_order.ts";
+import { TimeSpanCache } from "./common/time_spans.ts";
 import { shareWith } from "./common/cors.ts";
 
 /** Maximum size of the request line and headers, in bytes. */
@@ -51,6 +52,7 @@ export class HttpServer implements SessionServer {
   readonly #app: App;
   readonly #bodyBytesMax: number;
   readonly #batchOrder = new BatchOrder();
+  readonly #timeSpans = new TimeSpanCache();
   #date = { second: NaN, text: "" };
 
   constructor(deps: HttpDeps) {
@@ -126,6 +128,7 @@ export class HttpServer implements SessionServer {
           session,
           largeValues,
           batchOrder: this.#batchOrder,
+          timeSpans: this.#timeSpans,
         })
         : problemResponse(url);
     } finally {

@@ -303,7 +303,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   invalidTimeIsStored: tested("O1: HTTP rejects an invalid due time", {
     name: "HTTP rejects an invalid",
     of: STEERING_TEST,
-    file: "server/protocols/http/common/appends.ts",
+    file: "server/broker/message_appends.ts",
     from: "problemWithHeaders(headers, dateMs);",
     to: "null;",
   }),

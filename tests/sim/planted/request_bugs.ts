@@ -73,7 +73,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     TABLES_TEST,
     "is deleted in each partition",
   ], {
-    file: "server/protocols/http/common/tombstone_copies.ts",
+    file: "server/broker/tombstone_copies.ts",
     from: "[...found[at]!, ...own]",
     to: "own",
   }),
@@ -82,8 +82,16 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "shadows no later value",
   ], {
     file: TABLES,
-    from: "isNewer && !isTombstoneCopy(message);",
-    to: "isNewer;",
+    from: "if (isTombstoneCopy(message)) continue;",
+    to: "",
+  }),
+  shadowingTombstoneExpires: tested("KL8: a tombstone stays while another partition has its key", [
+    TABLES_TEST,
+    "stays deleted",
+  ], {
+    file: TABLES,
+    from: "if (isShadowing) offsets.push(offset);",
+    to: "",
   }),
   tablesEvictOthers: tested(
     "KL5: eviction starts with the user whose key indexes use most memory",

@@ -6,8 +6,9 @@ import { RealClock } from "../../../../world/real/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { OutcomeUnknownError, UnavailableError } from "../../../common/mod.ts";
 import { decodeBatchHeader } from "../../../records/mod.ts";
-import { appendLines, appendMessages } from "./appends.ts";
-import { HttpError, problemOf } from "./problems.ts";
+import { appendMessages, KeyReusedError } from "../../../broker/mod.ts";
+import { appendLines } from "./appends.ts";
+import { problemOf } from "./problems.ts";
 
 Deno.test("appendLines() reports how many lines were stored before and after a rejected one", async () => {
   const clock = new RealClock();
@@ -136,11 +137,14 @@ Deno.test("appendMessages() reports whether other partitions stored some of the 
   assert.deepEqual((await send()).map(({ offset }) => offset), [7, 7, 8]);
   failing.add("logs/0");
   await assert.rejects(send(), {
-    status: 504,
+    name: "OutcomeUnknownError",
     message: /^stored 2 of 3 messages; other partitions failed \(unavailable: no leader\)/,
   });
-  rejection = new HttpError(409, "idempotencyKeyReused", "the key was used before");
-  await assert.rejects(send(), { status: 409, message: /used before: stored 2 of 3 messages$/ });
+  rejection = new KeyReusedError();
+  await assert.rejects(send(), {
+    name: "KeyReusedError",
+    message: /use a new key: stored 2 of 3 messages$/,
+  });
   rejection = new UnavailableError("no leader");
   failing.add("logs/1");
   await assert.rejects(send(), UnavailableError);

@@ -17,14 +17,16 @@ const ENCODER = new TextEncoder();
 
 /** Returns a test of whether bytes are exactly one of the text's encodings. */
 export function literalMatcher(text: string): (bytes: Uint8Array | null) => boolean {
-  const encodings = [
-    ENCODER.encode(text),
-    ...hexEncodingsOf(text).map((hex) => Uint8Array.fromHex(hex)),
-  ];
+  const encodings = encodingsOf(text);
   return (bytes) =>
     encodings.some((each) =>
       each.length === bytes?.length && each.every((byte, at) => byte === bytes[at])
     );
+}
+
+/** Returns the text's encodings, UTF-8 first. */
+export function encodingsOf(text: string): Uint8Array[] {
+  return [ENCODER.encode(text), ...hexEncodingsOf(text).map((hex) => Uint8Array.fromHex(hex))];
 }
 
 function hexEncodingsOf(text: string): string[] {

@@ -14,6 +14,7 @@ import {
   UNHELD_BYTES_MAX,
 } from "../../../records/mod.ts";
 import type { MessageFilter, Verdict } from "./message_filter.ts";
+import { Prefilter } from "./prefilter.ts";
 
 /** Cost of searching a message, relative to decompressing it. */
 const FILTER_COST = 4;
@@ -36,6 +37,7 @@ export class FilterScan {
   /** Whether the read should stop and return the messages found so far. */
   isOver = false;
   readonly #filter: MessageFilter;
+  readonly #prefilter: Prefilter | null;
   readonly #scheduler: Scheduler;
   readonly #decompression: DecompressionBudget;
   readonly #createdMs: number;
@@ -45,8 +47,13 @@ export class FilterScan {
 
   constructor(
     filter: MessageFilter,
-    { scheduler, decompression }: { scheduler: Scheduler; decompression: DecompressionBudget },
+    { decompression, prefilter, scheduler }: {
+      scheduler: Scheduler;
+      decompression: DecompressionBudget;
+      prefilter?: RegExp | null;
+    },
   ) {
+    this.#prefilter = prefilter ? new Prefilter(prefilter) : null;
     this.#filter = filter;
     this.#scheduler = scheduler;
     this.#decompression = decompression;
@@ -66,6 +73,10 @@ export class FilterScan {
   /** Whether the reader's current message matches the filter. */
   matches(reader: MessageReader): Verdict | Promise<Verdict> {
     const { sizeBytes } = reader;
+    if (
+      sizeBytes <= UNHELD_BYTES_MAX &&
+      this.#prefilter?.mayMatch(reader.bytes, reader.fieldsStart, reader.fieldsEnd) === false
+    ) return false;
     const steps = this.#filter(reader.message());
     if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);
     this.#startMs ??= this.#decompression.nowMs();

@@ -6,7 +6,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
-import { endOfString } from "../../../../world/mod.ts";
+import { endOfString, type Scheduler } from "../../../../world/mod.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { only } from "./schemas.ts";
 
@@ -26,26 +26,31 @@ export const MessageInput = only({
 export type MessageInput = z.infer<typeof MessageInput>;
 
 /**
- * Returns the messages with each `value` replaced by its exact JSON text from the request body.
+ * Converts each message, with its `value` replaced by its exact JSON text from the request body.
  * Strings, `null` and `{"base64": …}` stay as they are.
  *
  * @param options.body The request body, as valid JSON: one message, an array of messages, or an
  * object with that array in `field`.
  */
-export function withValueTexts<Each extends MessageInput>(
+export async function mapMessages<Each extends MessageInput, Result>(
   messages: readonly Each[],
-  { body, field }: { body: string; field?: string },
-): (Each & NewMessage)[] {
+  convert: (message: Each & NewMessage) => Result,
+  { body, field, scheduler }: { body: string; field?: string; scheduler: Scheduler },
+): Promise<Result[]> {
   let texts: string[] | undefined;
   const split = () => {
     const list = field === undefined ? body.trim() : fieldOf(body, field);
     return list.startsWith("[") ? partsOf(list) : [list];
   };
-  return messages.map((message, index) => {
-    if (!isJsonValue(message.value)) return message as Each & NewMessage;
-    texts ??= split();
-    return { ...message, value: fieldOf(texts[index]!, "value") };
-  });
+  const results: Result[] = [];
+  for (const [index, message] of messages.entries()) {
+    if (index % 32 === 31 && scheduler.isTimeUp) await scheduler.next("request");
+    const exact = isJsonValue(message.value)
+      ? { ...message, value: fieldOf((texts ??= split())[index]!, "value") }
+      : message as Each & NewMessage;
+    results.push(convert(exact));
+  }
+  return results;
 }
 
 function isJsonValue(value: unknown): boolean {
@@ -53,9 +58,7 @@ function isJsonValue(value: unknown): boolean {
   return !(typeof value === "object" && "base64" in value && Object.keys(value).length === 1);
 }
 
-/**
- * Returns the text of an object's field. As in `JSON.parse()`, the last one with that name counts.
- */
+/** Returns the text of an object's field. */
 function fieldOf(object: string, name: string): string {
   const parts = partsOf(object);
   return parts[parts.findLastIndex((part, at) => at % 2 === 0 && JSON.parse(part) === name) + 1]!;

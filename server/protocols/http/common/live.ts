@@ -13,6 +13,7 @@ import { type Clock, untilAborted } from "../../../../world/mod.ts";
 import type { Broker, TopicDescription } from "../../../broker/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
 import type { MergedReader } from "./merged_reader.ts";
+import { MessageWriter } from "./message_writer.ts";
 import { formatPageCursor } from "./page_cursor.ts";
 
 /**
@@ -20,8 +21,8 @@ import { formatPageCursor } from "./page_cursor.ts";
  * connections.
  */
 const KEEPALIVE_MS = 15_000;
-/** Target size of one write, in characters. */
-const CHUNK_CHARS = 64 * 1024;
+/** Target size of one write, in bytes. */
+const CHUNK_BYTES = 64 * 1024;
 /** Maximum time to accumulate a write on a busy topic, in milliseconds. */
 const CHUNK_MS_MAX = 20;
 /** Reconnect delay for browsers, in milliseconds. */
@@ -29,13 +30,11 @@ const RECONNECT_MS = 250;
 /** Time that a write may block before the read-ahead is dropped, in milliseconds. */
 const STALLED_WRITE_MS = 250;
 
-const ENCODER = new TextEncoder();
-
 /** Dependencies and parameters of a live stream. */
 export interface LiveDeps {
   readonly broker: Pick<Broker, "describeTopic" | "waitForData">;
   readonly clock: Clock;
-  readonly reader: Pick<MergedReader, "dropReadAhead" | "next" | "places">;
+  readonly reader: Pick<MergedReader, "dropReadAhead" | "maybeNext" | "next" | "places">;
   readonly topic: TopicDescription;
   /** Whether the client requested all partitions. */
   readonly isAllPartitions: boolean;
@@ -63,32 +62,37 @@ async function* eventsOf(
     return current !== null && current.partitions.length > topic.partitions.length;
   };
   // The first event gives the browser its cursor, even if no message ever arrives.
-  let text = `retry: ${RECONNECT_MS}\n${idLine()}\n`;
+  let out = new MessageWriter().ascii(`retry: ${RECONNECT_MS}\n${idLine()}\n`);
   let sentMs = clock.nowMs();
-  /** Size of the messages in `text`, where large values are only placeholders (large_values.ts). */
+  /** Size of the messages in `out`, where large values are only placeholders (large_values.ts). */
   let messageBytes = 0;
   /**
-   * Adds the next message, or returns false. A separate function, so the message isn't retained
-   * across `yield`.
+   * Adds the next message and those that are already read, or returns false. A separate function,
+   * so that no message is retained across `yield`.
    */
   const addNext = async () => {
-    const read = await reader.next();
-    if (read?.found) text += `${idLine()}data: ${JSON.stringify(read.found)}\n\n`;
-    if (read?.trimmed) {
-      text += `event: trimmed\n${idLine()}data: ${JSON.stringify(read.trimmed)}\n\n`;
-    }
-    messageBytes += read?.sizeBytes ?? 0;
-    return read !== null;
+    let read = await reader.next();
+    if (read === null) return false;
+    do {
+      const { found, isUndecoded, isUntested, offset, partition, trimmed } = read;
+      if (found) out.ascii(idLine()).ascii("data: ").bytes(found).ascii("\n\n");
+      else if (trimmed || isUntested || isUndecoded) {
+        out.ascii(`event: ${trimmed ? "trimmed" : "untested"}\n${idLine()}data: `)
+          .json(trimmed ?? { partition, offset }).ascii("\n\n");
+      }
+      messageBytes += read.sizeBytes;
+      read = Math.max(out.length, messageBytes) < CHUNK_BYTES ? reader.maybeNext() : null;
+    } while (read !== null);
+    return true;
   };
   while (!ended.aborted) {
     const isEnd = !await addNext();
     if (isEnd) onIdle?.();
-    if (text === "" && clock.nowMs() - sentMs >= KEEPALIVE_MS) text = `${idLine()}\n`;
-    const isDue = isEnd || Math.max(text.length, messageBytes) >= CHUNK_CHARS ||
+    if (out.length === 0 && clock.nowMs() - sentMs >= KEEPALIVE_MS) out.ascii(`${idLine()}\n`);
+    const isDue = isEnd || Math.max(out.length, messageBytes) >= CHUNK_BYTES ||
       clock.nowMs() - sentMs >= CHUNK_MS_MAX;
-    if (text !== "" && isDue) {
-      const event = ENCODER.encode(text);
-      text = "";
+    if (out.length > 0 && isDue) {
+      const event = out.take();
       messageBytes = 0;
       const timer = clock.after(STALLED_WRITE_MS, () => {
         reader.dropReadAhead();
@@ -102,6 +106,8 @@ async function* eventsOf(
       sentMs = clock.nowMs();
     }
     if (!isEnd) continue;
+    // An idle stream must not retain the writer's memory.
+    out = new MessageWriter();
     // End the stream if partitions were added. The client reconnects and then receives them too.
     if (await hasMorePartitions()) return;
     const waits = [...reader.places].map(([partition, offset]) => (

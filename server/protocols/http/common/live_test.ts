@@ -12,10 +12,11 @@ Deno.test("liveEvents() retains only the pending event for a client that stops r
   const topic = (await broker.describeTopic("logs"))!;
   const clock = new SimClock();
   const calls: string[] = [];
-  const found = { value: "x".repeat(100_000) };
+  const found = new Uint8Array(100_000);
   const reader = {
     places: new Map([[0, 0]]),
-    next: () => Promise.resolve(fake<ReadMessage>({ found })),
+    next: () => Promise.resolve(fake<ReadMessage>({ found, sizeBytes: 100_000 })),
+    maybeNext: () => null,
     dropReadAhead: () => {
       calls.push("dropReadAhead");
     },
@@ -48,7 +49,11 @@ Deno.test("liveEvents() flushes periodically on a topic whose end it never reach
   const clock = new SimClock();
   const reader = {
     places: new Map([[0, 0]]),
-    next: () => sleep(clock, 5).then(() => (fake<ReadMessage>({ found: { value: "x" } }))),
+    next: () =>
+      sleep(clock, 5).then(
+        () => (fake<ReadMessage>({ found: new TextEncoder().encode('"x"'), sizeBytes: 1 })),
+      ),
+    maybeNext: () => null,
     dropReadAhead: () => {},
   };
   const ended = new AbortController().signal;

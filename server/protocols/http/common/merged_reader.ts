@@ -18,9 +18,11 @@ import type { FetchedMessages } from "../../../partitions/mod.ts";
 import { WouldBlockError } from "../../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
 import type { FilteredMessage, MessageFilter, Verdict } from "./message_filter.ts";
-import { type LargeValueSink, type Message, messageJson } from "./message_json.ts";
+import type { LargeValueSink } from "./message_json.ts";
+import { MessageWriter } from "./message_writer.ts";
 import type { TrimmedRange, UnreadableRange } from "./schemas.ts";
 import type { MessageDecoder } from "./schema_conversion.ts";
+import type { TimeSpans } from "./time_spans.ts";
 
 /**
  * Number of messages in a partition's first chunk. The next chunk doubles if the messages are
@@ -28,9 +30,9 @@ import type { MessageDecoder } from "./schema_conversion.ts";
  */
 const CHUNK_MESSAGES_MIN = 10;
 /** Maximum number of messages per chunk. */
-const CHUNK_MESSAGES = 100;
+const CHUNK_MESSAGES = 1000;
 /** Maximum number of messages per chunk when a filter is set. */
-const FILTERED_CHUNK_MESSAGES = 5000;
+const FILTERED_CHUNK_MESSAGES = 20_000;
 /** Maximum number of messages that are decoded at once. */
 const DECODED_MESSAGES = 500;
 /**
@@ -56,6 +58,14 @@ export interface OffsetBounds {
   readonly end: number;
 }
 
+/** The timestamps that a read may return, in Unix milliseconds. `untilMs` is exclusive. */
+export interface TimeRange {
+  readonly sinceMs: number;
+  readonly untilMs: number;
+  /** Returns what is known about the timestamps of a partition. The read adds to it. */
+  readonly spansOf?: (partition: number) => TimeSpans;
+}
+
 /** Options of a {@link MergedReader}. */
 export interface ReaderOptions {
   readonly broker: Pick<Broker, "fetch" | "listOffsets">;
@@ -66,6 +76,11 @@ export interface ReaderOptions {
   readonly isBackward: boolean;
   /** `null` matches all messages. */
   readonly filter: MessageFilter | null;
+  /** See `prefilterPatternOf()`. */
+  readonly prefilter?: RegExp | null;
+  readonly times?: TimeRange;
+  /** The number of messages that the caller will probably take. It sizes the first reads. */
+  readonly expected?: number | undefined;
   /** Decodes messages before they are filtered. */
   readonly decoder?: MessageDecoder | null;
   /** Whether each read is a slice of bulk work. */
@@ -81,16 +96,20 @@ export interface ReaderOptions {
   readonly largeValues?: LargeValueSink;
 }
 
-/** A scanned message, or a range of unreadable or deleted messages. */
+/** A scanned message, or a range of messages that are filtered out, unreadable or deleted. */
 export interface ReadMessage {
+  /** Set if the message is filtered out. */
+  readonly partition?: number;
   readonly offset: number;
   /** The exclusive end offset. */
   readonly endOffset: number;
+  /** The number of messages in a range that is filtered out. Default: one for each offset. */
+  readonly count?: number;
   readonly timestampMs: number;
   /** See `MessageReader.sizeBytes`. 0 if the message is filtered out. */
   readonly sizeBytes: number;
-  /** `null` if the message is filtered out or unreadable. */
-  readonly found: Message | null;
+  /** The message's JSON, or `null` if it is filtered out or unreadable. */
+  readonly found: Uint8Array | null;
   readonly unreadable: UnreadableRange | null;
   /**
    * Set if this entry stands for a range of deleted offsets instead of a message. The reader's
@@ -145,17 +164,36 @@ export class MergedReader {
 
   /** Returns the next message in merge order, or `null` when all partitions are exhausted. */
   async next(): Promise<ReadMessage | null> {
+    if (this.#mustFill) await this.#fill();
+    return await this.#first?.take() ?? null;
+  }
+
+  /** Like {@link next}, but returns `null` instead of reading. It saves two promises per message. */
+  maybeNext(): ReadMessage | null {
+    return this.#mustFill ? null : this.#first!.maybeTake();
+  }
+
+  /**
+   * Exhausted partitions are polled only when another one needs a read. Polling them per message
+   * would dominate the cost.
+   */
+  get #mustFill(): boolean {
+    let hasHead = false;
+    for (const { head, isAtEnd } of this.#sources) {
+      if (head === null && !isAtEnd) return true;
+      hasHead ||= head !== null;
+    }
+    return !hasHead;
+  }
+
+  /** The source of the next message in merge order. */
+  get #first(): PartitionSource | null {
     let chosen: PartitionSource | null = null;
-    // Poll exhausted partitions only when another one needs a read. Polling them per message would
-    // dominate the cost.
-    const mustFill = this.#sources.some(({ head, isAtEnd }) => head === null && !isAtEnd) ||
-      this.#sources.every(({ head }) => head === null);
-    if (mustFill) await this.#fill();
     for (const source of this.#sources) {
       if (source.head === null) continue;
-      if (chosen === null || this.#isBefore(source.head!, chosen.head!)) chosen = source;
+      if (chosen === null || this.#isBefore(source.head, chosen.head!)) chosen = source;
     }
-    return chosen === null ? null : await chosen.take();
+    return chosen;
   }
 
   /**
@@ -201,7 +239,8 @@ class PartitionSource {
   isAtEnd = false;
   /** If set, a read that needs the bucket starts in the background and throws `WouldBlockError`. */
   isNonBlocking = false;
-  #chunkMessages = CHUNK_MESSAGES_MIN;
+  #chunkMessages: number;
+  readonly #spans: TimeSpans | undefined;
   /** Buffered messages in reverse order: the last element is returned next. */
   #ready: ReadyMessage[] = [];
   readonly #bounds: OffsetBounds;
@@ -221,6 +260,10 @@ class PartitionSource {
     this.#steps = steps;
     this.#options = options;
     this.partition = partition;
+    this.#spans = options.times?.spansOf?.(partition);
+    // A backward read has no byte limit, so it must first learn how large the messages are.
+    const expected = options.isBackward ? 0 : (options.expected ?? 0) / options.places.size;
+    this.#chunkMessages = Math.max(CHUNK_MESSAGES_MIN, Math.ceil(expected));
     this.#bounds = options.bounds?.get(partition) ??
       { start: 0, end: Infinity };
     const { end, start } = this.#bounds;
@@ -243,9 +286,19 @@ class PartitionSource {
     this.#chunkMessages = CHUNK_MESSAGES_MIN;
   }
 
-  async take(): Promise<ReadMessage> {
+  /** Takes the next message, unless it must be read again. */
+  maybeTake(): ReadMessage | null {
+    return this.#ready.at(-1)!.isLarge ? null : this.#pop();
+  }
+
+  #pop(): ReadyMessage {
     const next = this.#ready.pop()!;
     this.position = this.#options.isBackward ? next.offset : next.endOffset;
+    return next;
+  }
+
+  async take(): Promise<ReadMessage> {
+    const next = this.#pop();
     if (!next.isLarge) return next;
     const { messages } = await this.#read(next.offset, { count: 1, allowsLarge: true });
     // The message may have been deleted in the meantime.
@@ -260,11 +313,12 @@ class PartitionSource {
 
   /** Reads more messages. Returns false if there are none. */
   async fill(): Promise<boolean> {
-    const { filter, isBackward, scheduler } = this.#options;
-    const countMax = filter === null ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
+    const { filter, isBackward, scheduler, times } = this.#options;
+    const countMax = filter === null && !times ? CHUNK_MESSAGES : FILTERED_CHUNK_MESSAGES;
     for (let reads = 1;; reads++) {
       const count = reads === 1 ? Math.min(this.#chunkMessages, countMax) : FILTERED_CHUNK_MESSAGES;
       if (scheduler.isTimeUp) await scheduler.nextAfter(++this.#steps.count);
+      this.position = this.#spans?.skip(this.position, { ...times!, isBackward }) ?? this.position;
       const previous = this.position;
       if (isBackward) await this.#readBefore(count);
       else await this.#readAfter(count);
@@ -329,7 +383,8 @@ class PartitionSource {
 
   /** @param bytes Size of the previous chunk. */
   #adaptChunk(bytes: number): void {
-    const factor = bytes > this.#maxBytes ? 0.25 : 2;
+    const { isBackward } = this.#options;
+    const factor = isBackward && bytes > this.#maxBytes ? 0.25 : 2;
     const next = Math.ceil(factor * this.#chunkMessages);
     this.#chunkMessages = Math.min(next, FILTERED_CHUNK_MESSAGES);
   }
@@ -414,8 +469,13 @@ class PartitionSource {
     records: StoredRecords,
     { end, allowsLarge, start }: { start: number; end: number; allowsLarge: boolean },
   ): Promise<{ bytes: number; end: number; messages: ReadyMessage[] }> {
-    const { decoder, decompression, filter } = this.#options;
+    const { decoder, decompression, filter, times } = this.#options;
+    const { sinceMs = -Infinity, untilMs = Infinity } = times ?? {};
     const messages: ReadyMessage[] = [];
+    /** The last range of messages that are filtered out. */
+    let skipped: ReadyMessage & { count: number; endOffset: number } | undefined;
+    const writer = new MessageWriter(this.#options.largeValues);
+    let oldestMs = Infinity;
     const encoded: EncodedMessage[] = [];
     let bytes = 0;
     let next = start;
@@ -425,6 +485,7 @@ class PartitionSource {
         const onUnreadable = (count: number, firstOffset: number) => {
           const lastOffset = Math.min(firstOffset + count, end) - 1;
           if (lastOffset < firstOffset) return;
+          oldestMs = -Infinity;
           messages.push({
             offset: firstOffset,
             endOffset: lastOffset + 1,
@@ -442,8 +503,10 @@ class PartitionSource {
           const isOver = !reader.next();
           next = isOver ? reader.endOffset : reader.offset + Number(reader.offset < end);
           if (isOver || reader.offset >= end) break;
-          const { sizeBytes } = reader;
-          const held = scan?.maybeHold(sizeBytes);
+          const { sizeBytes, timestampMs } = reader;
+          const isInRange = timestampMs >= sinceMs && timestampMs < untilMs;
+          if (timestampMs < oldestMs) oldestMs = timestampMs;
+          const held = isInRange ? scan?.maybeHold(sizeBytes) : undefined;
           if (held !== undefined) {
             // The new reader has not decompressed the batch yet.
             reader = new MessageReader(records, {
@@ -455,16 +518,24 @@ class PartitionSource {
             continue;
           }
           bytes += sizeBytes;
-          const message = decoder && reader.message();
+          const message = isInRange && decoder && reader.message();
           if (message && decoder.hasSchema(message)) {
             encoded.push({ index: messages.length, message: copyOf(message), sizeBytes });
-            messages.push(this.#convert(reader, { isLarge: false, matches: false }));
+            messages.push(this.#convert(reader, { isLarge: false, matches: false, writer }));
             continue;
           }
-          const result = scan?.matches(reader) ?? true;
-          const matches = result instanceof Promise ? await result : result;
-          const isLarge = !allowsLarge && sizeBytes > this.#maxBytes;
-          messages.push(this.#convert(reader, { isLarge, matches }));
+          const result = isInRange && (scan?.matches(reader) ?? true);
+          const matches = typeof result === "object" ? await result : result;
+          if (matches !== false) {
+            const isLarge = !allowsLarge && sizeBytes > this.#maxBytes;
+            messages.push(this.#convert(reader, { isLarge, matches, writer }));
+          } else if (skipped !== undefined && skipped === messages[messages.length - 1]) {
+            skipped.endOffset = reader.offset + 1;
+            skipped.count++;
+          } else {
+            skipped = { ...this.#convert(reader, { isLarge: false, matches, writer }), count: 1 };
+            messages.push(skipped);
+          }
           if (scan?.isOver) break;
         }
         if (messages.length === 0 && reader.isThrottled) await decompression.next();
@@ -477,7 +548,9 @@ class PartitionSource {
       : await this.#decode(encoded, { allowsLarge, messages });
     if (kept < messages.length) next = messages.splice(kept)[0]!.offset;
     // If no message was found, skip the entire gap.
-    return { bytes, end: messages.length === 0 ? next : Math.min(next, end), messages };
+    if (messages.length > 0) next = Math.min(next, end);
+    this.#spans?.add({ start, end: next, oldestMs, bytes });
+    return { bytes, end: next, messages };
   }
 
   /**
@@ -488,7 +561,8 @@ class PartitionSource {
     encoded: readonly EncodedMessage[],
     { allowsLarge, messages }: { allowsLarge: boolean; messages: ReadyMessage[] },
   ): Promise<number> {
-    const { decoder, filter, largeValues, scheduler } = this.#options;
+    const { decoder, filter, scheduler } = this.#options;
+    const writer = new MessageWriter(this.#options.largeValues);
     const maxBytes = this.#maxBytes;
     const decodeFrom = (at: number) =>
       decoder!.decode(encoded.slice(at, at + DECODED_MESSAGES).map(({ message }) => message));
@@ -515,9 +589,7 @@ class PartitionSource {
         if (step !== undefined && step.value !== true) continue;
         const sizeBytes = rawBytes + JSON.stringify(decoded).length;
         const isLarge = !allowsLarge && sizeBytes > maxBytes;
-        const found = isLarge
-          ? null
-          : { ...messageJson(this.partition, message, largeValues), decoded };
+        const found = isLarge ? null : writer.message(this.partition, message, decoded).take();
         messages[index] = { ...messages[index]!, found, isLarge, sizeBytes };
         bytes += sizeBytes;
         if (bytes >= maxBytes) return index + 1;
@@ -529,12 +601,13 @@ class PartitionSource {
   /** Converts the reader's current message. */
   #convert(
     reader: MessageReader,
-    { isLarge, matches }: { isLarge: boolean; matches: Verdict },
+    { isLarge, matches, writer }: { isLarge: boolean; matches: Verdict; writer: MessageWriter },
   ): ReadyMessage {
     const { offset, sizeBytes, timestampMs } = reader;
     const endOffset = offset + 1;
     if (matches !== true) {
       return {
+        partition: this.partition,
         offset,
         endOffset,
         timestampMs,
@@ -545,9 +618,7 @@ class PartitionSource {
         isUntested: matches === "untested",
       };
     }
-    const found = isLarge
-      ? null
-      : messageJson(this.partition, reader.message(), this.#options.largeValues);
+    const found = isLarge ? null : writer.message(this.partition, reader.message()).take();
     return { offset, endOffset, timestampMs, unreadable: null, sizeBytes, found, isLarge };
   }
 

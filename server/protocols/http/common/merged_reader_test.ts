@@ -17,6 +17,7 @@ import {
 import type { MessageFilter } from "./message_filter.ts";
 
 const ENCODER = new TextEncoder();
+const jsonOf = (bytes: Uint8Array) => JSON.parse(new TextDecoder().decode(bytes));
 
 /** Message timestamps, by partition and batch. */
 type Times = readonly (readonly (readonly number[])[])[];
@@ -70,7 +71,7 @@ async function readAll(
   while (true) {
     const read = await reader.next();
     if (read === null) break;
-    if (read.found !== null) values.push(read.found.value as string);
+    if (read.found !== null) values.push(jsonOf(read.found).value);
   }
   assert.equal(decompression.unreadable, 0);
   return values;
@@ -315,7 +316,7 @@ Deno.test("MergedReader returns or reports each offset exactly once, whenever it
       const seen = times.map(() => 0);
       const readNext = async () => {
         const read = await reader.next();
-        if (read?.found) assert.equal(read.found.offset, seen[read.found.partition]!++);
+        if (read?.found) assert.equal(read.offset, seen[jsonOf(read.found).partition]!++);
         if (read?.trimmed) {
           const { firstOffset, logStartOffset, partition } = read.trimmed;
           assert.equal(firstOffset, seen[partition]);

@@ -16,7 +16,7 @@ import {
 import type { Message } from "../../../records/mod.ts";
 import { literalMatcher } from "./bytes_literal.ts";
 import { hasMoreValues } from "./json_limit.ts";
-import { characterStart, type DecodedParts, timeMsOf } from "./message_json.ts";
+import { characterStart, type DecodedParts } from "./message_json.ts";
 
 /** A message. Searches and field conditions apply to its decoded JSON instead of its bytes. */
 export type FilteredMessage = Message & { decoded?: DecodedParts };
@@ -72,18 +72,13 @@ export interface FilterQuery {
   readonly key?: string | undefined;
   /** Conditions of the form `name` or `name=value`. All must match. */
   readonly header?: readonly string[] | undefined;
-  /**
-   * The minimum timestamp. An offset range can't enforce it, because timestamps may be out of
-   * order.
-   */
-  readonly since?: string | undefined;
   /** Conditions in the form of {@link CONDITION}. All must match. */
   readonly field?: readonly string[] | undefined;
 }
 
 /** Builds the filter. Returns `null` if the query has no filter. */
 export function filterOf(
-  { field = [], header = [], key, search, since }: FilterQuery,
+  { field = [], header = [], key, search }: FilterQuery,
 ): MessageFilter | null {
   const conditions = field.map(parseCondition);
   const tests = header.map(parseHeaderCondition);
@@ -91,10 +86,6 @@ export function filterOf(
     const isKey = literalMatcher(key);
     const asJson: unknown[] = [key, JSON.stringify(key)];
     tests.push((message) => isKey(message.key) || asJson.includes(message.decoded?.key?.json));
-  }
-  if (since !== undefined) {
-    const sinceMs = timeMsOf(since);
-    tests.push(({ timestampMs }) => timestampMs >= sinceMs);
   }
   const matchesText = search ? textSearchOf(search) : null;
   if (conditions.length === 0 && tests.length === 0 && matchesText === null) return null;
@@ -129,7 +120,7 @@ export function filterOf(
  * console shows.
  */
 function textSearchOf(text: string): MessageFilter {
-  const folded = foldCase(text, CHANGES_IN_FOLDING);
+  const folded = foldCase(text);
   const search: TextSearch = {
     pattern: new LinearSearch(folded),
     needsFolding: /\P{ASCII}/u.test(folded) ? CHANGES_IN_FOLDING : FOLDS_TO_ASCII,
@@ -197,7 +188,7 @@ function* contains(
  * Folds case, and composes accents. Upper case turns ß into SS. Final sigma is normalized, because
  * it depends on the next letter, which may be in the next chunk. İ would keep its dot.
  */
-function foldCase(text: string, needsFolding: RegExp): string {
+export function foldCase(text: string, needsFolding: RegExp = CHANGES_IN_FOLDING): string {
   const lower = text.toLowerCase();
   if (!needsFolding.test(lower)) return lower;
   return lower.toUpperCase().toLowerCase().replaceAll("ς", "σ").replaceAll("i\u0307", "i")

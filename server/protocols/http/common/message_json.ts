@@ -167,7 +167,8 @@ export function bytesOf(json: Bytes | null): Uint8Array | null {
   return typeof json === "string" ? ENCODER.encode(json) : Uint8Array.fromBase64(json.base64);
 }
 
-function bytesJson(
+/** Returns the JSON of a key or a value. See {@link messageJson}. */
+export function bytesJson(
   bytes: Uint8Array | null,
   largeValues: LargeValueSink | undefined,
 ): Bytes | null {

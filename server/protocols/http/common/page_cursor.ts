@@ -124,7 +124,9 @@ export interface RangeQuery {
 }
 
 /**
- * Converts a time range to offsets, so that messages outside it are never read.
+ * Returns the offsets that may have messages of a time range. Only its start can be looked up,
+ * because an old timestamp may follow any number of new ones (time_spans.ts).
+ *
  * @throws {HttpError}
  */
 export async function boundsOf(
@@ -135,18 +137,18 @@ export async function boundsOf(
   if (since !== undefined && until !== undefined && timeMsOf(since) >= timeMsOf(until)) {
     throw invalidRequest(`the time range from ${since} to ${until} is empty: choose a later end`);
   }
-  const offsetAt = async (name: string, time: string) =>
-    (await broker.offsetForTime(name, timeMsOf(time)))?.offset;
   const bounds = [...places.keys()].map(async (index) => {
     const name = partitionName(topic.name, index);
-    // Get the last stable offset first. Otherwise a message that arrives between two lookups is on
-    // the wrong side.
+    // Get the last stable offset first. Otherwise a message that arrives during the lookup would be
+    // skipped.
     const { lastStableOffset: stable, logStartOffset } = await broker.listOffsets(
       name,
       topic.topicId,
     );
-    const start = since === undefined ? 0 : await offsetAt(name, since) ?? stable;
-    const end = until === undefined ? Infinity : await offsetAt(name, until) ?? stable;
+    const start = since === undefined
+      ? 0
+      : (await broker.offsetForTime(name, timeMsOf(since)))?.offset ?? stable;
+    const end = until === undefined ? Infinity : stable;
     // If the time range begins at the oldest retained message, it may also have included messages
     // that are now deleted. Its lower bound is then 0, not the log start offset. Otherwise a cursor
     // in the deleted offsets would be moved up to the bound, and the client not be told what it

@@ -6,6 +6,7 @@
 
 import { STATUS_CODES } from "node:http";
 import { type ErrorCode, errorCodeOf, wireMessage } from "../../../common/mod.ts";
+import { InvalidMessageError, KeyReusedError } from "../../../broker/mod.ts";
 import { GroupError, type GroupProblem } from "../../../features/groups/mod.ts";
 import { z } from "@hono/zod-openapi";
 import { TooManyHeadersError } from "../../../records/record_batch.ts";
@@ -110,7 +111,9 @@ export function withDetail(error: unknown, more: string): HttpError {
 /** Converts an error to problem details. */
 export function problemOf(error: unknown): Problem {
   const { code, status } = classify(error);
-  const detail = error instanceof HttpError ? error.message : wireMessage(error);
+  const isPlain = error instanceof HttpError || error instanceof InvalidMessageError ||
+    error instanceof KeyReusedError;
+  const detail = isPlain ? error.message : wireMessage(error);
   const problem = { title: STATUS_CODES[status] ?? "", status, detail, code };
   const storedLines = error instanceof HttpError ? error.storedLines : undefined;
   return storedLines === undefined ? problem : { ...problem, storedLines };
@@ -118,6 +121,8 @@ export function problemOf(error: unknown): Problem {
 
 function classify(error: unknown): { code: string; status: number } {
   if (error instanceof HttpError) return error;
+  if (error instanceof InvalidMessageError) return { code: "invalidRequest", status: 400 };
+  if (error instanceof KeyReusedError) return { code: "idempotencyKeyReused", status: 409 };
   if (error instanceof GroupError) {
     return { code: error.problem, status: GROUP_STATUSES[error.problem] ?? 409 };
   }

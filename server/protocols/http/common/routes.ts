@@ -8,12 +8,14 @@
 import { OpenAPIHono, type RouteConfig, z } from "@hono/zod-openapi";
 import type { Context, HonoRequest } from "hono";
 import { RegExpRouter } from "hono/router/reg-exp-router";
+import { repeatedNameIn, type Scheduler } from "../../../../world/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { BufferedResponse, type RouteRequest } from "./exchange.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
 import type { BatchOrder } from "./batch_order.ts";
+import type { TimeSpanCache } from "./time_spans.ts";
 import type { HttpDeps } from "./http_deps.ts";
 import { decodeName, freeNameOf, NameEncoding } from "./path_names.ts";
 import { HttpError, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
@@ -23,7 +25,12 @@ import { hasJsonBody } from "./json_limit.ts";
 
 /** The context of a handler. */
 export interface AppEnv {
-  Bindings: { session: HttpSession; largeValues: LargeValueSink; batchOrder: BatchOrder };
+  Bindings: {
+    session: HttpSession;
+    largeValues: LargeValueSink;
+    batchOrder: BatchOrder;
+    timeSpans: TimeSpanCache;
+  };
   /** The authenticated client. */
   Variables: { access: Access };
 }
@@ -74,7 +81,7 @@ type InputOf<Spec extends RouteSpec> = {
 };
 
 /** A handler returns the value of a JSON response, bytes, or a `Response` with a stream. */
-type ResultOf<Spec> = Spec extends JsonContent<infer Schema> ? z.output<Schema>
+type ResultOf<Spec> = Spec extends JsonContent<infer Schema> ? z.output<Schema> | Uint8Array
   : Spec extends { status: 204 } ? unknown
   : Uint8Array | Response;
 
@@ -114,12 +121,12 @@ export function route<Spec extends RouteSpec>(
   const jsonSchema = (body as Partial<JsonContent<z.ZodType>>)?.content?.[JSON_TYPE]?.schema;
   const respond = async (context: Context<AppEnv>, deps: HttpDeps): Promise<Response> => {
     const call = new ValidatedCall(context, { deps, input });
-    if (jsonSchema) call.json = await readJson(context.req, { jsonSchema, isRequired: !!json });
+    if (jsonSchema) call.json = await readJson(context, { jsonSchema, isRequired: !!json });
     const result = await handle(call as RouteCall as RouteCall & InputOf<Spec>);
     if (result instanceof Response) return result;
     const headers = call.responseHeaders;
     const isBytes = result instanceof Uint8Array;
-    if (status !== 204) headers["content-type"] = isBytes ? BYTES_TYPE : JSON_TYPE;
+    if (status !== 204) headers["content-type"] ??= isBytes ? BYTES_TYPE : JSON_TYPE;
     // A trailing newline makes the output readable in a terminal.
     const content = isBytes
       ? result
@@ -211,16 +218,53 @@ export function queryOf(request: HonoRequest, schema?: z.ZodObject): unknown {
 
 /** Returns `undefined` for an allowed body of another type. @throws {HttpError} */
 async function readJson(
-  request: HonoRequest,
+  { env, req: request }: Context<AppEnv>,
   { isRequired, jsonSchema }: { isRequired: boolean; jsonSchema: z.ZodType },
 ): Promise<unknown> {
   const type = mediaTypeOf(request.header("content-type"));
-  if (hasJsonBody(request)) return validate(jsonSchema, parseJson(await request.text()));
+  if (hasJsonBody(request)) {
+    const text = await request.text();
+    const scheduler = text.length > SLICED_CHARS_MIN ? env.session.client.clock.scheduler : null;
+    if (scheduler?.isTimeUp) await scheduler.next("request");
+    const json = parseJson(text);
+    if (scheduler?.isTimeUp) await scheduler.next("request");
+    // A message's value is stored as it is written.
+    const repeated = repeatedNameIn(text, "value");
+    if (repeated !== null) throw invalidRequest(`the field ${repeated} occurs twice: keep one`);
+    return scheduler
+      ? await validateInSlices(jsonSchema, json, scheduler)
+      : validate(jsonSchema, json);
+  }
   if (!isRequired) return undefined;
   if (type === "" && (await request.arrayBuffer()).byteLength === 0) {
     return validate(jsonSchema, {});
   }
   throw new HttpError(415, "invalidRequest", `expected Content-Type: ${JSON_TYPE}`);
+}
+
+/** A longer body is processed over several event loop turns. */
+const SLICED_CHARS_MIN = 16 * 1024;
+const SLICE_MESSAGES = 90;
+
+/** Validates a body. If it is a list, or has one as `messages`, other work runs in between. */
+async function validateInSlices(
+  schema: z.ZodType,
+  json: unknown,
+  scheduler: Scheduler,
+): Promise<unknown> {
+  const listOf = (body: unknown) =>
+    Array.isArray(body) ? body : (body as { messages?: unknown[] } | null)?.messages;
+  const list = listOf(json);
+  if (!Array.isArray(list) || list.length === 0) return validate(schema, json);
+  let result: unknown;
+  for (let first = 0; first < list.length; first += SLICE_MESSAGES) {
+    if (scheduler.isTimeUp) await scheduler.next("request");
+    const messages = list.slice(first, first + SLICE_MESSAGES);
+    const valid = validate(schema, list === json ? messages : { ...json!, messages }, first);
+    if (first === 0) result = valid;
+    else listOf(result)!.push(...listOf(valid)!);
+  }
+  return result;
 }
 
 /** Number of characters before an unexpected one that V8 quotes. */
@@ -251,11 +295,18 @@ function headersOf(request: HonoRequest, { shape }: z.ZodObject): Record<string,
   return Object.fromEntries(Object.keys(shape).map((name) => [name, request.header(name)]));
 }
 
-/** @throws {HttpError} */
-function validate<T>(schema: z.ZodType<T>, input: unknown): T {
+/** Finds the index of a message in the paths of {@link issueText}. */
+const LIST_INDEX = /(?<=(?:^|; |, or )(?:messages\.)?)\d+(?=[.:])/g;
+
+/**
+ * @param first The index in the request of the first item of the input's list.
+ * @throws {HttpError}
+ */
+function validate<T>(schema: z.ZodType<T>, input: unknown, first = 0): T {
   const result = schema.safeParse(input);
   if (result.success) return result.data;
-  throw invalidRequest([...new Set(result.error.issues.map(issueText))].join("; "));
+  const text = [...new Set(result.error.issues.map(issueText))].join("; ");
+  throw invalidRequest(text.replace(LIST_INDEX, (index) => `${first + Number(index)}`));
 }
 
 /** Creates an application without routes. Its router is fast, but refuses ambiguous paths. */

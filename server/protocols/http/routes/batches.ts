@@ -21,7 +21,7 @@ import { partitionName } from "../../../metadata/mod.ts";
 import { PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
 import { longPoll, type OrderedAppends } from "../../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../../features/queues/mod.ts";
-import { checkBatchSize, validateHeaders, writablePartition } from "../common/appends.ts";
+import { checkBatchSize, validateHeaders, writablePartition } from "../../../broker/mod.ts";
 import type { HttpDeps } from "../common/http_deps.ts";
 import { invalidRequest, Problem, problemOf } from "../common/problems.ts";
 import { BINARY_CONTENT, jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";

@@ -4,11 +4,12 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
 import { z } from "@hono/zod-openapi";
-import type { TopicDescription } from "../../../broker/mod.ts";
-import type { Clock } from "../../../../world/mod.ts";
+import { appendMessages, type TopicDescription } from "../../../broker/mod.ts";
+import { type Clock, concatBytes } from "../../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
-import { appendDepsOf, appendLines, appendMessages } from "../common/appends.ts";
+import { appendDepsOf, appendLines } from "../common/appends.ts";
 import { liveEvents } from "../common/live.ts";
 import { MergedReader } from "../common/merged_reader.ts";
 import { CONDITION, filterOf, type FilterQuery } from "../common/message_filter.ts";
@@ -21,8 +22,9 @@ import {
   startOf,
   type StartQuery,
 } from "../common/page_cursor.ts";
+import { prefilterPatternOf } from "../common/prefilter.ts";
 import { invalidRequest } from "../common/problems.ts";
-import { LINES_TYPE, mediaTypeOf } from "../common/request_body.ts";
+import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "../common/request_body.ts";
 import { jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";
 import { requireTopic } from "../common/topic_lookup.ts";
 import {
@@ -37,12 +39,13 @@ import {
   UnreadableRange,
 } from "../common/schemas.ts";
 import { DECODE_QUERY, decoderOf, ENCODE_QUERY, maybeEncode } from "../common/schema_conversion.ts";
-import { MessageInput, withValueTexts } from "../common/json_values.ts";
+import { mapMessages, MessageInput } from "../common/json_values.ts";
 
 /** Maximum size of a page's messages, in bytes. A single large message may exceed it. */
 export const PAGE_BYTES_MAX: number = 4 * READ_BYTES_MAX;
 /** Maximum time that a request scans for messages that match its filter, in milliseconds. */
 const SCAN_MS_MAX = 1000;
+const COMMA: Readonly<Uint8Array> = Buffer.from(",");
 
 /** Query parameters of an append. */
 export const AppendQuery = z.object({
@@ -55,9 +58,8 @@ export const AppendQuery = z.object({
 const AppendHeaders = z.object({
   "idempotency-key": z.string().min(1).max(255).optional().describe(
     "A unique string, such as a UUID. A retry of the same request with the same key stores no duplicates. " +
-      "The cluster retains the key for at least an hour, " +
-      "unless more than 100,000 producers write to the partition in that time, " +
-      "or the leader's memory for producers is full. " +
+      "The cluster retains the key for up to a day, and under load for at least five minutes. " +
+      "If it has no memory for a new key, it responds with 503. " +
       "If partitions are added while the first attempt is still running, retry only after it has ended",
   ),
 });
@@ -136,7 +138,7 @@ const MessagesQuery = z.object({
   before: pageCursor.optional()
     .describe("The `before` cursor of an earlier page"),
   since: optionalTime.describe("Omit messages before this time"),
-  until: optionalTime.describe("End each partition before its first message at or after this time"),
+  until: optionalTime.describe("Omit messages at or after this time"),
   limit: integer(1, 1000).default(50),
   scanMs: integer(1, SCAN_MS_MAX).default(SCAN_MS_MAX)
     .describe("Time after which a filtered request returns the matches so far, in milliseconds"),
@@ -163,6 +165,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     const { after, offset, time } = query;
     const isBackward = after === undefined && offset === undefined && time === undefined;
     const reading = await beginReading(call, { query, isBackward, aheadBytesMax: () => bytesMax });
+    call.responseHeaders["content-type"] = JSON_TYPE;
     return await readPage(reading, { bytesMax, clock: client.clock, closed, count: query.limit });
   }),
 
@@ -172,7 +175,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     description:
       "Server-sent events, each with one `Message`. The event id is a cursor, from which browsers " +
       "resume when they reconnect. By default, the stream starts at the end of the topic. " +
-      "If messages are deleted before they are sent, an event named `trimmed` has their `TrimmedRange`.",
+      "If messages are deleted before they are sent, an event named `trimmed` has their `TrimmedRange`. " +
+      "An event named `untested` has the `partition` and `offset` of a message that the filter could not test.",
     params: TopicPath,
     query: LiveQuery,
     headers: z.object({ "last-event-id": pageCursor.optional() }),
@@ -255,9 +259,10 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     // Validated by the JSON schema in `body`.
     const body = call.json as MessageInput | MessageInput[];
     const messages = await maybeEncode(
-      withValueTexts([body].flat(), { body: await req.text() }).map((message) =>
-        messageOf({ key, partition, ...message })
-      ),
+      await mapMessages([body].flat(), (message) => messageOf({ key, partition, ...message }), {
+        body: await req.text(),
+        scheduler: deps.clock.scheduler,
+      }),
       call,
     );
     const places = await appendMessages(deps, topic, { idempotencyKey, messages });
@@ -283,36 +288,46 @@ async function beginReading(
   { aheadBytesMax, isBackward, query }: {
     aheadBytesMax: () => number;
     isBackward: boolean;
-    query: FilterQuery & RangeQuery & StartQuery & { scanMs?: number };
+    query: FilterQuery & RangeQuery & StartQuery & { limit?: number; scanMs?: number };
   },
 ): Promise<Reading> {
-  const { broker, largeValues, params, deps, session } = call;
+  const { broker, context, largeValues, params, deps, session } = call;
   const topic = await requireTopic(broker, params.topic);
   const selection = await startOf(broker, topic, query);
   const filter = filterOf(query);
   const { places } = selection;
   const { scanMs = SCAN_MS_MAX, since, until } = query;
   const hasRange = since !== undefined || until !== undefined;
+  const isFiltered = filter !== null || hasRange;
   const reader = new MergedReader({
     broker,
     isBackward,
     places,
-    ...hasRange && { bounds: await boundsOf(broker, topic, { places, since, until }) },
+    ...hasRange && {
+      bounds: await boundsOf(broker, topic, { places, since, until }),
+      times: {
+        sinceMs: since === undefined ? -Infinity : timeMsOf(since),
+        untilMs: until === undefined ? Infinity : timeMsOf(until),
+        ...until !== undefined && { spansOf: (index) => context.env.timeSpans.of(topic, index) },
+      },
+    },
     topic,
     filter,
+    prefilter: prefilterPatternOf(query),
+    expected: query.limit,
     decoder: await decoderOf(call),
     // A live stream has no scan time. It must keep up with the producers.
-    ...filter !== null && query.scanMs !== undefined &&
-      { isBulk: true },
+    isBulk: isFiltered && query.scanMs !== undefined,
     scheduler: session.client.budgets.scheduler,
     decompression: deps.decompression,
     largeValues,
     aheadBytesMax,
   });
-  const scanMsMax = filter === null ? Infinity : scanMs;
+  const scanMsMax = isFiltered ? scanMs : Infinity;
   return { isBackward, reader, selection, topic, scanMsMax };
 }
 
+/** Returns the JSON of a {@link MessagePage}. */
 async function readPage(
   { isBackward, reader, scanMsMax, selection, topic: { topicId } }: Reading,
   { bytesMax, clock, closed, count }: {
@@ -321,9 +336,9 @@ async function readPage(
     closed: AbortSignal;
     count: number;
   },
-): Promise<MessagePage> {
+): Promise<Uint8Array> {
   const deadlineMs = clock.nowMs() + scanMsMax;
-  const messages: Message[] = [];
+  const messages: Uint8Array[] = [];
   const unreadable: UnreadableRange[] = [];
   const trimmed: TrimmedRange[] = [];
   let bytes = 0;
@@ -331,18 +346,17 @@ async function readPage(
   let scanned = 0;
   let undecoded = 0;
   let untested = 0;
-  while (
-    messages.length + unreadable.length < count && bytes < bytesMax && clock.nowMs() < deadlineMs &&
-    !closed.aborted
-  ) {
-    const read = await reader.next();
+  while (messages.length + unreadable.length < count && bytes < bytesMax) {
+    let read = reader.maybeNext();
+    if (read === null && (clock.nowMs() >= deadlineMs || closed.aborted)) break;
+    read ??= await reader.next();
     isEnd = read === null;
     if (read === null) break;
     if (read.trimmed !== undefined) {
       trimmed.push(read.trimmed);
       continue;
     }
-    scanned += read.endOffset - read.offset;
+    scanned += read.count ?? read.endOffset - read.offset;
     if (read.unreadable !== null) unreadable.push(read.unreadable);
     if (read.isUndecoded) undecoded++;
     if (read.isUntested) untested++;
@@ -352,8 +366,7 @@ async function readPage(
   }
   const start = formatPageCursor(selection, topicId);
   const end = formatPageCursor({ ...selection, places: reader.places }, topicId);
-  return {
-    messages: isBackward ? messages.reverse() : messages,
+  const rest: Omit<MessagePage, "messages"> = {
     unreadable: isBackward ? unreadable.reverse() : unreadable,
     trimmed,
     after: isBackward ? start : end,
@@ -363,4 +376,7 @@ async function readPage(
     ...undecoded > 0 && { undecoded },
     ...untested > 0 && { untested },
   };
+  const parts = (isBackward ? messages.reverse() : messages).flatMap((json) => [COMMA, json]);
+  const tail = Buffer.from(`],${JSON.stringify(rest).slice(1)}\n`);
+  return concatBytes([Buffer.from('{"messages":['), ...parts.slice(1), tail]);
 }

@@ -12,20 +12,21 @@ import { BatchWriter } from "../../../records/mod.ts";
 import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
 import {
   type AppendDeps,
-  appendDepsOf,
-  encodeHttpBatch,
-  keyReusedError,
+  encodeBatch,
+  KeyReusedError,
   partitionFor,
+  type RoutedMessage,
+  tombstoneCopies,
   validateHeaders,
-} from "../common/appends.ts";
+} from "../../../broker/mod.ts";
+import { appendDepsOf } from "../common/appends.ts";
 import { GroupName } from "./groups.ts";
 import { messageOf, type NewMessage } from "../common/message_json.ts";
 import { HttpError } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { count, listOf, only, PARTITION_MAX, TopicName } from "../common/schemas.ts";
-import { type RoutedMessage, tombstoneCopies } from "../common/tombstone_copies.ts";
 import { CommittingMember, memberOf } from "./members.ts";
-import { MessageInput, withValueTexts } from "../common/json_values.ts";
+import { mapMessages, MessageInput } from "../common/json_values.ts";
 
 /**
  * Maximum number of partitions per request. Their offsets are stored with the commit, in at most 64
@@ -113,7 +114,11 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
     response: jsonOf(CommittedTransaction, "The transaction was committed"),
   }, async (call) => {
     const { context: { req }, headers, json } = call;
-    const messages = withValueTexts(json.messages, { body: await req.text(), field: "messages" });
+    const messages = await mapMessages(json.messages, (message) => message, {
+      body: await req.text(),
+      field: "messages",
+      scheduler: call.session.client.clock.scheduler,
+    });
     return await commit(
       appendDepsOf(call),
       { ...json, messages },
@@ -185,7 +190,7 @@ async function commit(
     key,
     batches: batches.map(([partition, { writer }]) => ({
       partition,
-      pack: (producer) => encodeHttpBatch(deps, writer, producer),
+      pack: (producer) => encodeBatch(deps, writer, producer),
     })),
     group: group === undefined ? null : {
       name: group.name,
@@ -203,7 +208,7 @@ async function commit(
       ]),
   });
   const [committed, ...positions]: Result = JSON.parse(result);
-  if (committed !== digest) throw keyReusedError();
+  if (committed !== digest) throw new KeyReusedError();
   return {
     appended: positions.map(([message, partition, firstOffset, count]) => (
       { topic: messages[message]!.topic, partition, firstOffset, count }
@@ -235,6 +240,7 @@ async function batchesOf(
   };
   const routed: RoutedMessage[] = [];
   for (const [index, { topic, ...json }] of messages.entries()) {
+    if (deps.clock.scheduler.isTimeUp) await deps.clock.scheduler.next("request");
     const { headers, key, partition, timestampMs = nowMs, value } = messageOf(json);
     validateHeaders(headers, { dateMs: nowMs, index });
     const name = await partitionFor(deps, topic, { key, partition });
