@@ -10,12 +10,17 @@
 
 import "./style.css";
 import { type JSX, render } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import {
   apiPath,
   type Cluster,
+  History,
+  HistoryContext,
   mayOf,
+  POLL_TIMEOUT_MS,
   type Polled,
+  PollStatus,
+  PollStatusContext,
   request,
   type Session,
   SessionContext,
@@ -28,7 +33,7 @@ import { TopicPage, TopicsPage } from "./topics/mod.ts";
 import { QueuePage, QueuesPage } from "./queues/mod.ts";
 import { TransactionsPage } from "./transactions/mod.ts";
 import { UserPage, UsersPage } from "./users/mod.ts";
-import { Empty, linkTo, Loading, useRoute } from "./ui/mod.ts";
+import { Empty, linkTo, Loading, useListener, useRoute } from "./ui/mod.ts";
 import { ClientsPage } from "./clients/mod.ts";
 import { isPlainSegment } from "../client/api_path.ts";
 
@@ -36,59 +41,93 @@ const CLUSTER_REFRESH_MS = 5000;
 /** The session is polled because a superuser may change the user's ACLs or close the session. */
 const SESSION_REFRESH_MS = 30_000;
 
+/** Starts afresh after each login and logout, without waiting for a poll of the session. */
 function Console(): JSX.Element {
-  const { path: [section = "topics", name, subpath = ""] } = useRoute();
+  const [logins, setLogins] = useState(0);
+  const [status] = useState(() => new PollStatus());
+  return (
+    <PollStatusContext.Provider value={status}>
+      <Login key={logins} onChanged={() => setLogins(logins + 1)} />
+    </PollStatusContext.Provider>
+  );
+}
+
+/** Polls the session, and shows the login page or the pages of its user. */
+function Login({ onChanged }: { onChanged: () => void }): JSX.Element {
   const session = usePolled<Session>(apiPath(["session"]), SESSION_REFRESH_MS);
-  const cluster = usePolled<Cluster>(apiPath(["cluster"]), CLUSTER_REFRESH_MS);
-  useClusterHistory(cluster.value);
+  useListener(useContext(PollStatusContext), "refused", () => {
+    // A refusal of the session's own poll must not start a loop.
+    if (session.error === null) void session.refresh();
+  });
   const [isLoggingIn, setLoggingIn] = useState(false);
-  const refresh = () => {
-    setLoggingIn(false);
-    session.refresh();
-    cluster.refresh();
-  };
-  const { expiresAt, method, signOnUrl = null } = session.value ?? {};
+  const { expiresAt, method, signOnUrl = null, user = null } = session.value ?? {};
+  const hadUser = useRef(false);
+  hadUser.current ||= user !== null;
   // If a single sign-on session has reached its expiry time, sign on again automatically. If it
   // ends before that time, the user has logged out, possibly in another tab, and stays logged out.
-  const isSignedOn = method === "sign-on" && cluster.error?.status !== 401;
+  const isSignedOn = method === "sign-on";
   const signOnEndMs = isSignedOn ? Date.parse(expiresAt!) : Infinity;
   const lastEndMs = useRef(Infinity);
   useEffect(() => {
     if (!isSignedOn && lastEndMs.current <= Date.now() && signOnUrl !== null) signOn(signOnUrl);
     lastEndMs.current = signOnEndMs;
   }, [signOnEndMs]);
-  if (isLoggingIn || session.value?.mustLogIn || cluster.error?.status === 401) {
-    return <LoginPage onLoggedIn={refresh} signOnUrl={signOnUrl} />;
+  if (isLoggingIn || session.value?.mustLogIn || session.error?.status === 401) {
+    return <LoginPage hasEnded={hadUser.current} onLoggedIn={onChanged} signOnUrl={signOnUrl} />;
   }
   // Pages depend on the ACLs.
   if (session.value === null && session.error === null) return <Loading what="the console" />;
-  const logOut = () => {
-    void request(apiPath(["session"]), { method: "DELETE" }).catch(() => {}).then(refresh);
+  const logOut = async () => {
+    try {
+      await request(apiPath(["session"]), { method: "DELETE", timeoutMs: POLL_TIMEOUT_MS });
+      onChanged();
+    } catch (error) {
+      // A node without a quorum responds with an error, but clears the cookie.
+      void session.refresh();
+      throw error;
+    }
   };
-  const { acls = [], user = null } = session.value ?? {};
+  // ⛔ The key discards all data when the user changes, also by a login in another tab.
+  return (
+    <SessionContext.Provider value={session.value}>
+      <Pages key={user} onLogIn={() => setLoggingIn(true)} onLogOut={logOut} />
+    </SessionContext.Provider>
+  );
+}
+
+/** Owns all data that one user has loaded. */
+function Pages(
+  { onLogIn, onLogOut }: { onLogIn: () => void; onLogOut: () => Promise<void> },
+): JSX.Element {
+  const { path: [section = "topics", name, subpath = ""] } = useRoute();
+  const session = useContext(SessionContext);
+  const [history] = useState(() => new History());
+  const cluster = usePolled<Cluster>(apiPath(["cluster"]), CLUSTER_REFRESH_MS);
+  useClusterHistory(history, cluster.value);
+  const { acls = [], user = null } = session ?? {};
   const isSuperuser = mayOf(acls)("alter", "cluster");
   // Offer a login to anonymous users with limited access, because the node doesn't ask them to log
   // in. A cluster without users has no login.
-  const canLogIn = session.value !== null && user === null && !isSuperuser;
+  const canLogIn = session !== null && user === null && !isSuperuser;
   return (
-    <SessionContext.Provider value={session.value}>
+    <HistoryContext.Provider value={history}>
       <Shell
         cluster={cluster}
         section={section}
         user={user}
         title={name ?? section}
-        onLogIn={canLogIn ? () => setLoggingIn(true) : null}
-        onLogOut={logOut}
+        onLogIn={canLogIn ? onLogIn : null}
+        onLogOut={onLogOut}
       >
         <Page
           cluster={cluster}
           name={name}
           subpath={subpath}
           section={section}
-          canDescribeAll={session.value === null || isSuperuser}
+          canDescribeAll={session === null || isSuperuser}
         />
       </Shell>
-    </SessionContext.Provider>
+    </HistoryContext.Provider>
   );
 }
 

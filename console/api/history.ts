@@ -101,5 +101,5 @@ function rateBetween(first: Sample, last: Sample): number | null {
   return last.value < first.value || seconds <= 0 ? null : (last.value - first.value) / seconds;
 }
 
-/** The history that all pages share. */
+/** The history that all pages of one login share. */
 export const HistoryContext = createContext(new History());

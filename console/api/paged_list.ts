@@ -6,7 +6,7 @@
  */
 
 import { useMemo, useReducer } from "preact/hooks";
-import { usePolling } from "./polling.ts";
+import { POLL_TIMEOUT_MS, usePolling } from "./polling.ts";
 import { apiPath, asRequestError, type Query, request, type RequestError } from "./request.ts";
 
 const PAGE_ITEMS = 100;
@@ -116,7 +116,10 @@ export class PagedList<Page extends ListPage, Item> {
       search: this.#search,
     });
     try {
-      const page = await request<Page>(path, signal && { signal });
+      const page = await request<Page>(path, {
+        ...signal && { signal },
+        timeoutMs: POLL_TIMEOUT_MS,
+      });
       this.#pages[index] = page;
       if (page.next === null) this.#pages.length = index + 1;
       this.total = page.total;
@@ -128,6 +131,12 @@ export class PagedList<Page extends ListPage, Item> {
     } catch (error) {
       if (signal?.aborted) return;
       this.error = asRequestError(error);
+      if (this.error.isRefusal) {
+        this.#pages.length = 0;
+        this.#visibleRange = { from: 0, to: 0 };
+        this.items = [];
+        this.total = null;
+      }
       throw error;
     } finally {
       this.#onChange();

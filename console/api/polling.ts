@@ -1,19 +1,62 @@
 /**
  * Hooks that poll the API while the browser tab is visible.
  *
+ * A page keeps its data when a refresh fails, so each poller reports that failure to
+ * {@link useStaleness}, and the shell shows it. Data that the user may no longer read is discarded.
+ *
  * @module
  */
 
-import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import { createContext } from "preact";
+import {
+  useCallback,
+  useContext,
+  useEffect,
+  useLayoutEffect,
+  useReducer,
+  useRef,
+  useState,
+} from "preact/hooks";
 import { Backoff } from "../../world/backoff.ts";
 import { asRequestError, request, type RequestError } from "./request.ts";
 
 /** Backoff after failed requests. */
 const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10_000 });
+/** Timeout of a polled request. It limits how long a node that hangs can look healthy. */
+export const POLL_TIMEOUT_MS = 15_000;
+
+/** Why the page has old data, and from when. */
+export interface Staleness {
+  readonly error: RequestError;
+  readonly updatedAt: Date;
+}
+
+/**
+ * Collects the failures of all pollers. It dispatches `change` when {@link stale} changes, and
+ * `refused` when the node refuses a poll, because the login or its ACLs may have changed.
+ */
+export class PollStatus extends EventTarget {
+  /** Has an entry for each running poller whose data is old. */
+  readonly stale: Map<object, Staleness> = new Map();
+}
+
+/** The status that all pollers share. */
+export const PollStatusContext = createContext(new PollStatus());
+
+/** Returns the first failed refresh of any data on the page, or `null` if all data is current. */
+export function useStaleness(): Staleness | null {
+  const status = useContext(PollStatusContext);
+  const [, update] = useReducer<number, unknown>((version) => version + 1, 0);
+  useLayoutEffect(() => {
+    status.addEventListener("change", update);
+    return () => status.removeEventListener("change", update);
+  }, [status]);
+  return status.stale.values().next().value ?? null;
+}
 
 /** The latest result of a polled request. */
 export interface Polled<T> {
-  /** `null` before the first response, or if there is no value. */
+  /** `null` before the first response, after a refusal, or if there is no value. */
   readonly value: T | null;
   /** Error of the latest request. If it is set, `value` may be stale. */
   readonly error: RequestError | null;
@@ -37,15 +80,15 @@ export function usePolled<T>(path: string | null, everyMs: number): Polled<T> {
   const refresh = usePolling(async (signal) => {
     if (path === null) return;
     try {
-      const value = await request<T>(path, { signal });
+      const value = await request<T>(path, { signal, timeoutMs: POLL_TIMEOUT_MS });
       if (!signal.aborted) setState({ path, value, error: null });
-    } catch (error) {
+    } catch (cause) {
       if (signal.aborted) return;
-      const hasPathChanged = (last: { path: string | null }) => last.path !== path;
+      const error = asRequestError(cause);
       setState((last) => ({
         path,
-        value: hasPathChanged(last) ? null : last.value,
-        error: asRequestError(error),
+        value: last.path !== path || error.isRefusal ? null : last.value,
+        error,
       }));
       throw error;
     }
@@ -65,9 +108,10 @@ export function usePolling(
 ): () => Promise<void> {
   const latest = useRef(read);
   latest.current = read;
+  const status = useContext(PollStatusContext);
   const polling = useRef<Polling | null>(null);
   useEffect(() => {
-    polling.current = new Polling((signal) => latest.current(signal), everyMs);
+    polling.current = new Polling((signal) => latest.current(signal), { everyMs, status });
     return () => polling.current?.stop();
   }, [key, everyMs]);
   return useCallback(async () => await polling.current?.refresh(), []);
@@ -76,14 +120,21 @@ export function usePolling(
 class Polling {
   readonly #read: (signal: AbortSignal) => Promise<void>;
   readonly #everyMs: number;
+  readonly #status: PollStatus;
   readonly #stopped = new AbortController();
   #timer = 0;
   #failures = 0;
+  /** Time of the last successful read, or `null` while the caller has no data. */
+  #updatedAt: Date | null = null;
   #reading: Promise<unknown> | null = null;
 
-  constructor(read: (signal: AbortSignal) => Promise<void>, everyMs: number) {
+  constructor(
+    read: (signal: AbortSignal) => Promise<void>,
+    { everyMs, status }: { everyMs: number; status: PollStatus },
+  ) {
     this.#read = read;
     this.#everyMs = everyMs;
+    this.#status = status;
     const { signal } = this.#stopped;
     document.addEventListener("visibilitychange", () => this.#readNow(), { signal });
     this.#readNow();
@@ -100,7 +151,7 @@ class Polling {
     globalThis.clearTimeout(this.#timer);
     if (document.hidden || this.#reading !== null || this.#stopped.signal.aborted) return;
     this.#reading = this.#read(this.#stopped.signal)
-      .then(() => this.#failures = 0, () => this.#failures++)
+      .then(() => this.#onRead(null), (error) => this.#onRead(asRequestError(error)))
       .finally(() => {
         this.#reading = null;
         if (this.#stopped.signal.aborted) return;
@@ -109,8 +160,26 @@ class Polling {
       });
   }
 
+  #onRead(error: RequestError | null): void {
+    if (this.#stopped.signal.aborted) return;
+    this.#failures = error === null ? 0 : this.#failures + 1;
+    if (error === null) this.#updatedAt = new Date();
+    else if (error.isRefusal) {
+      this.#updatedAt = null;
+      this.#status.dispatchEvent(new Event("refused"));
+    }
+    this.#report(error && this.#updatedAt && { error, updatedAt: this.#updatedAt });
+  }
+
+  #report(staleness: Staleness | null): void {
+    if (staleness !== null) this.#status.stale.set(this, staleness);
+    else if (!this.#status.stale.delete(this)) return;
+    this.#status.dispatchEvent(new Event("change"));
+  }
+
   stop(): void {
     this.#stopped.abort();
+    this.#report(null);
     globalThis.clearTimeout(this.#timer);
   }
 }

@@ -7,6 +7,9 @@
 import { apiPath as absoluteApiPath, type Query } from "../../client/api_path.ts";
 import { errorMessage } from "../../world/printable.ts";
 
+/** Long enough to transfer the largest message over a slow link. */
+const TIMEOUT_MS = 120_000;
+
 /** A failed request. The message is suitable for display. */
 export class RequestError extends Error {
   override readonly name = "RequestError";
@@ -17,6 +20,11 @@ export class RequestError extends Error {
   constructor(readonly status: number, readonly code: string, message: string) {
     super(message);
   }
+
+  /** Whether the user has no login or no right for the request. */
+  get isRefusal(): boolean {
+    return this.status === 401 || this.status === 403;
+  }
 }
 
 /** Options of {@link request}. */
@@ -26,6 +34,8 @@ export interface RequestOptions {
   body?: unknown;
   headers?: Record<string, string>;
   signal?: AbortSignal;
+  /** Time after which the node counts as unreachable. Default: {@link TIMEOUT_MS}. */
+  timeoutMs?: number;
 }
 
 export type { Query };
@@ -42,13 +52,14 @@ export function apiPath(segments: readonly string[], query: Query = {}): string 
 
 /** Sends a request and returns the parsed JSON response. @throws {RequestError} */
 export async function request<T>(path: string, options: RequestOptions = {}): Promise<T> {
-  const { body, headers, method = "GET", signal } = options;
+  const { body, headers, method = "GET", signal, timeoutMs = TIMEOUT_MS } = options;
+  const timeout = AbortSignal.timeout(timeoutMs);
   let response: Response;
   let text: string;
   try {
     response = await fetch(path, {
       method,
-      ...(signal && { signal }),
+      signal: signal ? AbortSignal.any([signal, timeout]) : timeout,
       headers: {
         "walrus-client-id": "walrus-console",
         ...headers,
@@ -59,15 +70,19 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
     text = await response.text();
   } catch (error) {
     if (signal?.aborted) throw error;
-    throw new RequestError(0, "unreachable", "This node is not responding.");
+    const outcome = timeout.aborted && method !== "GET" ? " It may still apply the request." : "";
+    throw new RequestError(0, "unreachable", `This node is not responding.${outcome}`);
   }
   const json = parseJson(text);
   if (response.ok) return json as T;
   const { code, detail } = (json ?? {}) as { code?: string; detail?: string };
+  const { status } = response;
+  // The node's own text for a missing login is advice for curl.
+  const hasEnded = status === 401 && path !== apiPath(["session"]);
   throw new RequestError(
-    response.status,
+    status,
     code ?? "unknown",
-    detail ?? `The node responded with status ${response.status}.`,
+    hasEnded ? "Your session has ended." : detail ?? `The node responded with status ${status}.`,
   );
 }
 

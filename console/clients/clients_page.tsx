@@ -78,7 +78,7 @@ function columnsOf({ perSecond: total }: ClientList): Column<Client>[] {
   );
   return [
     ["Client", (client) => <Identity {...client} />],
-    ["Messages/s", messages, "number"],
+    ["Produced/s", messages, "number"],
     ["Topics", ({ topics }) =>
       topics.map((name) => (
         <div key={name}>

@@ -4,16 +4,15 @@
  * @module
  */
 
-import { useContext, useRef } from "preact/hooks";
-import { type Cluster, type History, HistoryContext, type Node } from "../api/mod.ts";
+import { useRef } from "preact/hooks";
+import type { Cluster, History, Node } from "../api/mod.ts";
 import type { Line } from "../ui/mod.ts";
 
 /**
  * Adds each new cluster status to the time series. It does so during rendering, not in an effect,
  * so that the charts of the same render already show the new sample.
  */
-export function useClusterHistory(cluster: Cluster | null): void {
-  const history = useContext(HistoryContext);
+export function useClusterHistory(history: History, cluster: Cluster | null): void {
   const last = useRef<Cluster | null>(null);
   if (last.current === cluster) return;
   last.current = cluster;
@@ -45,11 +44,12 @@ export function nodeLines(
   nodes: readonly Node[],
   { of, as }: { of: "messages" | "bytes" | "latency"; as: "rates" | "values" },
 ): Line[] {
-  return nodes.map(({ id }) => {
+  return nodes.map(({ id, isLive }) => {
     const name = `node ${id} ${of}`;
     return {
       label: `Node ${id}`,
       colour: nodeColour(id),
+      isDown: !isLive,
       samples: as === "rates" ? history.ratesOf(name) : history.samplesOf(name),
     };
   });

@@ -30,6 +30,8 @@ export function DocsPage(): JSX.Element {
     if (html === null) return;
     article.current!.innerHTML = html;
     article.current!.scrollTop = 0;
+    // The link that had the focus is gone.
+    article.current!.focus();
     if (section !== null) document.getElementById(section)?.scrollIntoView();
   }, [html, section]);
   if (html !== null) return <article ref={article} class="scroll docs" tabIndex={0} />;

@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import type { Cluster, ClusterProblem, Node } from "../api/mod.ts";
+import { type Cluster, type ClusterProblem, type Node, useStaleness } from "../api/mod.ts";
 import { bytesText, count, Icon, linkTo, problemText } from "../ui/mod.ts";
 import { docsLink } from "./docs_page.tsx";
 
@@ -48,12 +48,14 @@ export function allProblems({ nodes, problems }: Cluster): ClusterProblem[] {
 /**
  * Lists the problems. Similar ones are grouped, because one failed node affects many partitions.
  */
-export function Problems({ cluster }: { cluster: Cluster }): JSX.Element {
+export function Problems({ cluster }: { cluster: Cluster }): JSX.Element | null {
+  const isStale = useStaleness() !== null;
   const groups = Map.groupBy(
     allProblems(cluster),
     ({ advice, severity }) => `${severity} ${advice}`,
   );
   if (groups.size === 0) {
+    if (isStale) return null;
     return (
       <p class="all-well">
         <Icon name="check" />No problems found.
@@ -81,12 +83,17 @@ export function Problems({ cluster }: { cluster: Cluster }): JSX.Element {
   );
 }
 
+/** The advice may cite other pages than the problem's runbook. */
 function Advice({ problem: { advice, runbook } }: { problem: ClusterProblem }): JSX.Element {
   if (runbook === undefined) return <p>{advice}</p>;
   const remedy = REMEDIES[runbook];
+  const parts = advice.split(/docs\/operating\/([\w/-]+\.md(?:#[\w-]+)?)/).map((part, index) => {
+    if (index % 2 === 0) return part;
+    return part === runbook ? "the runbook" : <a key={index} href={docsLink(part)}>{part}</a>;
+  });
   return (
     <>
-      <p>{advice.replace(`docs/operating/${runbook}`, "the runbook")}</p>
+      <p>{parts}</p>
       <p class="remedies">
         {remedy && <a href={remedy[1]}>{remedy[0]}</a>}
         <a href={docsLink(runbook)}>Runbook</a>

@@ -20,7 +20,12 @@ export function signOn(url: string): void {
  * the node has that.
  */
 export function LoginPage(
-  { onLoggedIn, signOnUrl }: { onLoggedIn: () => void; signOnUrl: string | null },
+  { hasEnded, onLoggedIn, signOnUrl }: {
+    /** Whether a session has ended without a logout in this tab. */
+    hasEnded: boolean;
+    onLoggedIn: () => void;
+    signOnUrl: string | null;
+  },
 ): JSX.Element {
   const [name, setName] = useState("");
   const [password, setPassword] = useState("");
@@ -34,6 +39,12 @@ export function LoginPage(
       <form onSubmit={logIn}>
         <Logo />
         <h1>Log in to Walrus</h1>
+        {hasEnded && (
+          <Notice>
+            Your session has ended. It expired, you logged out in another tab, or your password was
+            changed.
+          </Notice>
+        )}
         {signOnUrl !== null && (
           <button
             type="button"

@@ -7,9 +7,18 @@
 import "./shell.css";
 import type { ComponentChildren, JSX } from "preact";
 import { useContext, useEffect, useRef } from "preact/hooks";
-import { type Cluster, type Polled, SessionContext, useMay } from "../api/mod.ts";
+import { type Cluster, type Polled, SessionContext, useMay, useStaleness } from "../api/mod.ts";
 import { allProblems } from "../cluster/mod.ts";
-import { count, Icon, type IconName, linkTo, Notice, problemText, timeOfDay } from "../ui/mod.ts";
+import {
+  count,
+  Icon,
+  type IconName,
+  linkTo,
+  Notice,
+  problemText,
+  timeOfDay,
+  useAction,
+} from "../ui/mod.ts";
 import { Logo } from "./logo.tsx";
 
 /** `needs` is an ACL on the cluster. */
@@ -34,7 +43,7 @@ export function Shell(
     user: string | null;
     /** `null` hides the login button. */
     onLogIn: (() => void) | null;
-    onLogOut: () => void;
+    onLogOut: () => Promise<void>;
     /** First segment of the route. */
     section: string;
     /** Title of the browser tab. */
@@ -44,6 +53,7 @@ export function Shell(
   const may = useMay();
   const displayName = useContext(SessionContext)?.displayName;
   const sections = SECTIONS.filter(([, , , needs]) => !needs || may(needs, "cluster"));
+  const logOut = useAction(onLogOut);
   const main = useRef<HTMLElement>(null);
   // The URL fragment holds the route, so the skip link must move the focus without navigating.
   const skip = (event: Event) => {
@@ -78,7 +88,13 @@ export function Shell(
             </button>
           )}
           {user !== null && (
-            <button type="button" class="plain" title={`Log out ${user}`} onClick={onLogOut}>
+            <button
+              type="button"
+              class="plain"
+              title={`Log out ${user}`}
+              disabled={logOut.isBusy}
+              onClick={logOut.run}
+            >
               <span>{displayName ?? user}</span>
               <Icon name="logout" />
             </button>
@@ -86,7 +102,12 @@ export function Shell(
         </div>
       </nav>
       <main id="main" ref={main} tabIndex={-1}>
-        <Unreachable cluster={cluster} />
+        <div class="shell-notices">
+          {logOut.problem !== null && (
+            <Notice isWarning>You are still logged in. {logOut.problem}</Notice>
+          )}
+          <Outdated cluster={cluster} />
+        </div>
         {children}
       </main>
     </>
@@ -112,29 +133,26 @@ function Health({ cluster: { error, value } }: { cluster: Polled<Cluster> }): JS
   );
 }
 
-/**
- * Warns if the serving node is unreachable or can't report the cluster status, and links to the
- * other live nodes.
- */
-function Unreachable(
-  { cluster: { error, value } }: { cluster: Polled<Cluster> },
-): JSX.Element | null {
-  if (error === null || (value === null && error.code !== "unreachable")) return null;
-  const others = value?.nodes.filter(({ id, isLive }) => isLive && id !== value.servedBy) ?? [];
+/** Warns if any data on the page could not be refreshed, and links to the other live nodes. */
+function Outdated({ cluster }: { cluster: Polled<Cluster> }): JSX.Element | null {
+  const stale = useStaleness();
+  const error = stale?.error ?? (cluster.error?.code === "unreachable" ? cluster.error : null);
+  if (error === null) return null;
+  const { nodes = [], servedBy } = cluster.error && cluster.value || {};
+  const others = nodes.filter(({ id, isLive }) => isLive && id !== servedBy);
+  const time = stale && timeOfDay(stale.updatedAt).slice(0, 8);
   return (
-    <div class="unreachable">
-      <Notice isWarning>
-        {error.message.replace(/\.?$/, ". ")}
-        {value !== null && `Last updated at ${timeOfDay(new Date(value.time)).slice(0, 8)}. `}
-        {others.length > 0 && "The console is also available on "}
-        {others.map(({ address, id }, index) => (
-          <span key={id}>
-            {index > 0 && ", "}
-            <a href={`${location.protocol}//${address}/${location.hash}`}>node {id}</a>
-          </span>
-        ))}
-        {others.length > 0 && "."}
-      </Notice>
-    </div>
+    <Notice isWarning>
+      {error.message.replace(/\.?$/, ". ")}
+      {time !== null && `This page may be out of date. Last updated at ${time}. `}
+      {others.length > 0 && "The console is also available on "}
+      {others.map(({ address, id }, index) => (
+        <span key={id}>
+          {index > 0 && ", "}
+          <a href={`${location.protocol}//${address}/${location.hash}`}>node {id}</a>
+        </span>
+      ))}
+      {others.length > 0 && "."}
+    </Notice>
   );
 }

@@ -14,6 +14,8 @@ import { useListener } from "./hooks.ts";
 const HEIGHT_PX = 130;
 /** Allowed intervals between labels on the time axis, in seconds. */
 const TIME_STEPS = [60, 120, 300, 600, 1800, 3600];
+/** Longest interval that a line bridges. Old samples are about 30 seconds apart. */
+const GAP_MS_MAX = 50_000;
 const timeText = uPlot.fmtDate("{HH}:{mm}");
 
 /** One line of a chart. */
@@ -22,6 +24,8 @@ export interface Line {
   readonly samples: readonly Sample[];
   /** Name of a CSS custom property. */
   readonly colour: string;
+  /** Whether the source is down, so that its last sample is not its current value. */
+  readonly isDown?: boolean;
 }
 
 /** A line chart whose series share one time axis. */
@@ -82,8 +86,6 @@ export function Chart(
             label: line.label,
             stroke: colour(line.colour),
             width: 1.5,
-            // A busy node may miss a sample.
-            spanGaps: true,
             points: { show: false },
             ...(lines.length === 1 && { fill: `${colour(line.colour)}1c` }),
           })),
@@ -107,10 +109,11 @@ export function Chart(
     <figure class="chart">
       <figcaption>
         <strong>{label}</strong>
-        {lines.map(({ colour, label, samples }) => (
+        {lines.map(({ colour, isDown, label, samples }) => (
           <span key={label} class="legend">
             {lines.length > 1 && <i style={{ background: `var(${colour})` }} />}
-            {lines.length > 1 && label} <b>{samples.length > 0 && format(samples.at(-1)!.value)}</b>
+            {lines.length > 1 && label}{" "}
+            <b>{isDown ? "down" : samples.length > 0 && format(samples.at(-1)!.value)}</b>
           </span>
         ))}
       </figcaption>
@@ -129,14 +132,21 @@ function ticksOf(values: readonly number[], format: (value: number) => string): 
   return texts.map((text, i) => text === texts[i + 1] ? "" : text);
 }
 
-/** Aligns all series on the same timestamps, with `null` for missing samples. */
+/**
+ * Aligns all series on the same timestamps. uPlot draws a line across `undefined`, which stands for
+ * a missed sample. It interrupts the line at `null`, which marks an outage.
+ */
 function dataOf(lines: readonly Line[]): uPlot.AlignedData {
-  const times = [...new Set(lines.flatMap(({ samples }) => samples.map(({ atMs }) => atMs)))]
-    .sort((a, b) => a - b);
-  const values = lines.map(({ samples }) => {
-    const byTime = new Map(samples.map(({ atMs, value }) => [atMs, value]));
-    return times.map((time) => byTime.get(time) ?? null);
+  const series = lines.map(({ samples }) => {
+    const byTime: Map<number, number | null> = new Map();
+    for (const [index, { atMs, value }] of samples.entries()) {
+      byTime.set(atMs, value);
+      if ((samples[index + 1]?.atMs ?? atMs) - atMs > GAP_MS_MAX) byTime.set(atMs + 1, null);
+    }
+    return byTime;
   });
+  const times = [...new Set(series.flatMap((byTime) => [...byTime.keys()]))].sort((a, b) => a - b);
+  const values = series.map((byTime) => times.map((time) => byTime.get(time)));
   return [times.map((time) => time / 1000), ...values];
 }
 

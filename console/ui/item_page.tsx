@@ -6,7 +6,7 @@
 
 import type { ComponentChildren, JSX } from "preact";
 import type { Polled } from "../api/mod.ts";
-import { Failure, Loading, Outdated } from "./notices.tsx";
+import { Failure, Loading, Notice } from "./notices.tsx";
 import { linkTo } from "./route.ts";
 
 /** Renders a page header, followed by the content, a loading indicator or an error. */
@@ -35,7 +35,9 @@ export function ItemPage<T>(
         {value !== null && summary !== undefined && <span class="quiet">{summary(value)}</span>}
         {value !== null && actions !== undefined && <span class="actions">{actions}</span>}
       </header>
-      {value !== null && list !== undefined && <Outdated error={error} one={list.slice(0, -1)} />}
+      {value !== null && list !== undefined && error?.status === 404 && (
+        <Notice isWarning>This {list.slice(0, -1)} was deleted.</Notice>
+      )}
       {value !== null
         ? children(value)
         : error === null

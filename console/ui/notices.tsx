@@ -93,22 +93,6 @@ export function Failure(
   );
 }
 
-/**
- * Warns that the content is stale because a refresh failed. The shell reports an unreachable node
- * instead.
- */
-export function Outdated(
-  { error, one }: {
-    error: RequestError | null;
-    /** Singular noun for the content, such as `topic`. */
-    one: string;
-  },
-): JSX.Element | null {
-  if (error === null || error.code === "unreachable") return null;
-  const reason = error.status === 404 ? `This ${one} was deleted.` : error.message;
-  return <Notice isWarning>{reason.replace(/\.?$/, ". ")}This page may be out of date.</Notice>;
-}
-
 /** An inline status or warning message. */
 export function Notice(
   { children, isWarning = false }: { children: ComponentChildren; isWarning?: boolean },

@@ -417,7 +417,7 @@ async function useConsole(
     await row("orders").getByRole("link").click();
     await page.getByText("Offset", { exact: true }).waitFor();
     await usersBy(owner).revoke("carol", [{ operation: "read", ...topics }]);
-    await page.getByText("This page may be out of date").waitFor();
+    await page.getByText("You are not authorized to view this page").waitFor();
     const cluster = { resource: "cluster", name: "" } as const;
     await usersBy(owner).grant("carol", [{ operation: "alter", ...cluster }]);
   });
