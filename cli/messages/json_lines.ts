@@ -1,27 +1,13 @@
 /**
- * The format that `tail --json` and `dump --json` write, and `put --json` reads: one object for
- * each line. For bytes that are not valid UTF-8, `base64` replaces `text`, and `key_base64`
- * replaces `key`. docs/guides/load-and-export.md describes it for users.
- *
- * | field | value |
- * | ----- | ----- |
- * | `partition` | the partition |
- * | `offset` | the offset; `put` ignores it, because the topic assigns offsets |
- * | `timestamp_ms` | milliseconds since the Unix epoch, or -1 if the message has no timestamp |
- * | `key` | omitted if the message has no key |
- * | `headers` | an array of `{"name":"…","text":"…"}`; omitted if empty |
- * | `text` | the value, which may be `null` |
- * | `decoded` | as in the HTTP API; `put` ignores it, because it repeats the key and the value |
+ * Parses the lines of `put --json`. `client/json_line_writer.ts` defines their format.
  *
  * @module
  */
 
-import { isUtf8 } from "node:buffer";
 import type { Message } from "../../client/mod.ts";
 import type { DecodedParts } from "../../server/protocols/http/api.ts";
-import { endOfString, errorMessage, printableJson } from "../../world/mod.ts";
+import { endOfString, errorMessage } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
-import type { OutputBuffer } from "./output_buffer.ts";
 
 /** A message value, with any other fields that are available. */
 export type PrintedMessage = Pick<Message, "value"> & Partial<Message> & {
@@ -50,50 +36,6 @@ const MESSAGE_FIELDS: readonly string[] = [
   "decoded",
 ];
 const HEADER_FIELDS: readonly string[] = ["name", "text", "base64"];
-
-/** Writes a message as one line. */
-export function writeJsonLine(out: OutputBuffer, message: PrintedMessage): void {
-  const { decoded, headers, key, offset, partition, timestampMs, value } = message;
-  out.ascii("{");
-  if (partition !== undefined) writeNumber(out, '"partition":', partition);
-  if (offset !== undefined) writeNumber(out, '"offset":', offset);
-  if (timestampMs !== undefined) writeNumber(out, '"timestamp_ms":', timestampMs ?? -1);
-  if (key) {
-    writeBytes(out, key, ['"key":', '"key_base64":']);
-    out.ascii(",");
-  }
-  if (headers?.length) {
-    for (const [index, header] of headers.entries()) {
-      out.ascii(index === 0 ? '"headers":[{"name":' : '},{"name":');
-      out.jsonString(Buffer.from(header.name));
-      out.ascii(",");
-      writeBytes(out, header.value, VALUE_NAMES);
-    }
-    out.ascii("}],");
-  }
-  writeBytes(out, value, VALUE_NAMES);
-  if (decoded !== undefined) out.text(`,"decoded":${printableJson(decoded)}`);
-  out.ascii("}\n");
-}
-
-const VALUE_NAMES = ['"text":', '"base64":'] as const;
-
-function writeNumber(out: OutputBuffer, name: string, number: number): void {
-  out.ascii(name);
-  out.ascii(`${number}`);
-  out.ascii(",");
-}
-
-function writeBytes(
-  out: OutputBuffer,
-  bytes: Uint8Array | null,
-  names: readonly [text: string, base64: string],
-): void {
-  if (bytes !== null && !isUtf8(bytes)) return out.text(`${names[1]}"${bytes.toBase64()}"`);
-  out.ascii(names[0]);
-  if (bytes === null) out.ascii("null");
-  else out.jsonString(bytes);
-}
 
 /** Parses a line. @throws {FailureError} with the field and its value, if it is not understood. */
 export function parseJsonLine(text: string): LineMessage {

@@ -5,8 +5,8 @@
  * - In: `put.ts` reads the input, `line_records.ts` converts its lines, and `load.ts` sends them.
  *   `resume_point.ts` describes where an interrupted load continues.
  * - Out: `tail.ts` reads batches, `search.ts` filtered pages, and `get.ts` the shared cursor.
- *   `printer.ts` formats the messages into an `output_buffer.ts`.
- * - Both: `json_lines.ts` is the format of `--json`, and `schemas.ts` uses the schema registry.
+ *   `printer.ts` formats the messages.
+ * - Both: `json_lines.ts` parses the lines of `--json`, and `schemas.ts` uses the schema registry.
  *
  * @module
  */

@@ -6,7 +6,7 @@
  * | text | the value and a newline; on a terminal, unprintable bytes are escaped (`\r`, `\x1b`, `\xff`) |
  * | raw | the value, with no delimiter |
  * | null | the value and a NUL byte; the input format of `put --null` |
- * | json | a line of `json_lines.ts`; the input format of `put --json` |
+ * | json | a line of `json_line_writer.ts`; the input format of `put --json` |
  * | hex | a hex dump with 16 bytes per line |
  * | template | the text of `--format` with its placeholders replaced; escaped on a terminal, like text |
  *
@@ -15,11 +15,13 @@
  * @module
  */
 
+import { isUtf8 } from "node:buffer";
+import { writeJsonLine } from "../../client/json_line_writer.ts";
+import { OutputBuffer } from "../../world/mod.ts";
 import { FailureError, type Output } from "../common/mod.ts";
 import type { FormatFlags, Placeholder } from "../shell/message_format.ts";
 import { printable } from "../shell/show.ts";
-import { type PrintedMessage, writeJsonLine } from "./json_lines.ts";
-import { OutputBuffer } from "./output_buffer.ts";
+import type { PrintedMessage } from "./json_lines.ts";
 
 const LINE_FEED = 0x0a;
 const NO_BYTES = new Uint8Array(0);
@@ -72,7 +74,7 @@ export class MessagePrinter {
   print(message: PrintedMessage): void {
     const out = this.#out;
     const { format, hex, json, null: isNulTerminated, raw } = this.#flags;
-    if (json) return writeJsonLine(out, message);
+    if (json) return writeJsonLine(out, message, isUtf8);
     if (hex) return out.text(hexOf(message.value ?? NO_BYTES));
     if (format) {
       for (const part of format) {

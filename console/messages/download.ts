@@ -4,7 +4,12 @@
  * @module
  */
 
+import { writeXlsxStream } from "hucre/xlsx";
+import { writeJsonLine } from "../../client/json_line_writer.ts";
+import { messageOfJson } from "../../client/received_message.ts";
+import { OutputBuffer } from "../../world/output_buffer.ts";
 import { apiPath, type Bytes, type Message, type MessagePage, request } from "../api/mod.ts";
+import { count } from "../ui/format.ts";
 import { cellsOf, type Display } from "./columns.ts";
 import { decode, type Format, shown } from "./decoding.ts";
 import { firstPageQuery, type View } from "./message_window.ts";
@@ -12,6 +17,37 @@ import { firstBytes } from "./values.ts";
 
 /** Time for which the browser can still read a saved file, in milliseconds. */
 const SAVE_MS = 60_000;
+/** Excel's limit for the text of a cell. */
+const CELL_CHARACTERS_MAX = 32_767;
+/** Without it, Excel reads a CSV file in the system's legacy encoding. */
+const BYTE_ORDER_MARK = "\ufeff";
+const STRICT_DECODER = new TextDecoder("utf-8", { fatal: true });
+
+/** Encodes pages of messages, and passes each part of the file to `append`. */
+type Writer = (
+  pages: AsyncIterable<readonly Message[]>,
+  options: { display: Display; append: (parts: BlobPart[]) => void },
+) => Promise<void>;
+
+/** The types of a download, by label. */
+export const FILE_TYPES = {
+  "JSON Lines": {
+    extension: "jsonl",
+    hint: "Exact keys, values and headers. walrus cli put --json loads this file.",
+    write: writeJsonLines,
+  },
+  XLSX: {
+    extension: "xlsx",
+    hint: "The columns of the list as text cells, for a spreadsheet.",
+    write: writeXlsx,
+  },
+  CSV: {
+    extension: "csv",
+    hint: "The columns of the list. A spreadsheet may round long numbers, and a cell that looks " +
+      "like a formula gets an apostrophe.",
+    write: writeCsv,
+  },
+} as const satisfies Record<string, { extension: string; hint: string; write: Writer }>;
 
 /** Hands a file to the browser's downloads. */
 export function saveFile(name: string, parts: BlobPart[]): void {
@@ -31,22 +67,78 @@ export async function* pagesOf(view: View, signal: AbortSignal): AsyncGenerator<
   }
 }
 
-/** Returns the first line of a CSV file. */
-export function csvHead({ columns }: Display): string {
-  return csvLine(["timestamp", "partition", "offset", "key", ...columns, "value"]);
+async function writeJsonLines(...[pages, { append }]: Parameters<Writer>): Promise<void> {
+  const out = new OutputBuffer({ outBytes: (bytes) => append([bytes.slice()]) });
+  for await (const messages of pages) {
+    for (const message of messages) {
+      writeJsonLine(out, { ...messageOfJson(message), decoded: message.decoded }, isUtf8);
+    }
+  }
+  out.flush();
 }
 
-/** Returns a message as a CSV line with the columns of the list. */
-export function csvRow(message: Message, { columns, keyAs, valueAs }: Display): string {
-  const { offset, partition, timestamp } = message;
-  return csvLine([
+function isUtf8(bytes: Uint8Array): boolean {
+  try {
+    STRICT_DECODER.decode(bytes);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+async function writeCsv(...[pages, { append, display }]: Parameters<Writer>): Promise<void> {
+  append([BYTE_ORDER_MARK, csvLine(headOf(display))]);
+  for await (const messages of pages) append(messages.map((each) => csvLine(rowOf(each, display))));
+}
+
+async function writeXlsx(...[pages, { append, display }]: Parameters<Writer>): Promise<void> {
+  async function* rows(): AsyncGenerator<string[]> {
+    yield headOf(display).map(xlsxText);
+    for await (const messages of pages) {
+      for (const message of messages) {
+        const row = rowOf(message, display);
+        if (row.some(({ length }) => length > CELL_CHARACTERS_MAX)) {
+          const { offset, partition } = message;
+          throw new Error(
+            `The message at offset ${offset} of partition ${partition} has more than the ` +
+              `${count(CELL_CHARACTERS_MAX)} characters that a cell can hold. Choose another type.`,
+          );
+        }
+        yield row.map(xlsxText);
+      }
+    }
+  }
+  await writeXlsxStream(rows(), { name: "Messages", freezePane: { rows: 1 } })
+    .pipeTo(new WritableStream({ write: (bytes) => append([bytes.slice()]) }));
+}
+
+/**
+ * XLSX writes a character that XML forbids as `_xFFFE_`. The library does so only for control
+ * characters, and doesn't protect text that looks like such an escape.
+ */
+function xlsxText(text: string): string {
+  return text.replace(
+    /_(?=x[\da-f]{1,4})|[\ufffe\uffff\p{Cs}]/giu,
+    (unit) => `_x${unit.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}_`,
+  );
+}
+
+function headOf({ columns }: Display): string[] {
+  return ["timestamp", "partition", "offset", "key", ...columns, "value", "tombstone"];
+}
+
+/** Returns a message's cells in the columns of {@link headOf}. */
+function rowOf(message: Message, { columns, keyAs, valueAs }: Display): string[] {
+  const { offset, partition, timestamp, value } = message;
+  return [
     timestamp ?? "",
     `${partition}`,
     `${offset}`,
     fullText(shown(message, "key", keyAs) ?? "", keyAs),
     ...cellsOf(message, columns),
     fullText(shown(message, "value", valueAs) ?? "", valueAs),
-  ]);
+    value === null ? "yes" : "",
+  ];
 }
 
 /** Like `decode()`, but doesn't shorten binary data. */

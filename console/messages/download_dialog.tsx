@@ -6,17 +6,18 @@
 
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import type { Message } from "../api/mod.ts";
 import { bytesText, Choice, count, counted, Dialog, Field, Notice, Select } from "../ui/mod.ts";
 import type { Display } from "./columns.ts";
-import { csvHead, csvRow, pagesOf, saveFile } from "./download.ts";
-import type { MessageWindow, View } from "./message_window.ts";
+import { FILE_TYPES, pagesOf, saveFile } from "./download.ts";
+import type { MessageWindow, Start, View } from "./message_window.ts";
 
 /**
  * A download ends with the page that reaches this size, because the browser holds the file in
  * memory.
  */
 const FILE_BYTES_MAX = 100_000_000;
-const FILE_TYPES = ["JSON Lines", "CSV"] as const;
+const TYPE_NAMES = Object.keys(FILE_TYPES) as readonly (keyof typeof FILE_TYPES)[];
 
 /**
  * Saves the listed messages, or reads and saves all that match. Closing the dialog cancels the
@@ -29,51 +30,61 @@ export function DownloadDialog({ display, onClose, view, window }: {
   onClose: () => void;
 }): JSX.Element {
   const [scope, setScope] = useState<"listed" | "all">("listed");
-  const [type, setType] = useState<typeof FILE_TYPES[number]>("JSON Lines");
+  const [type, setType] = useState<keyof typeof FILE_TYPES>("JSON Lines");
   const [progress, setProgress] = useState("");
   const [closed] = useState(() => new AbortController());
   useEffect(() => () => closed.abort(), []);
-  const isCsv = type === "CSV";
+  const { extension, hint, write } = FILE_TYPES[type];
+  // The list also loads the messages before its start position, as their context.
+  const listed = window.messages.filter((message) => !isBefore(view.start, message));
   const sizeLimit = bytesText(FILE_BYTES_MAX);
   const download = async () => {
-    const parts: BlobPart[] = isCsv ? [csvHead(display)] : [];
+    const parts: BlobPart[] = [];
     let bytes = 0;
     let saved = 0;
     let scanned = 0;
     let warning = "";
-    for await (const page of scope === "all" ? pagesOf(view, closed.signal) : [window]) {
-      if (bytes >= FILE_BYTES_MAX && page.messages.length > 0) {
-        warning = `it reached ${sizeLimit}. For all messages, use a command from Share`;
-        break;
+    async function* pages(): AsyncGenerator<readonly Message[]> {
+      const all = scope === "all"
+        ? pagesOf(view, closed.signal)
+        : [{ ...window, messages: listed }];
+      for await (const page of all) {
+        if (bytes >= FILE_BYTES_MAX && page.messages.length > 0) {
+          warning = `it reached ${sizeLimit}. For all messages, use a command from Share`;
+          break;
+        }
+        if (page.unreadable.length > 0) warning = "some record batches are corrupt or too large";
+        if (page.trimmed?.length) warning = "some messages were deleted before they were read";
+        if (page.untested) warning = "some messages are too large for a condition";
+        if (page.undecoded && window.isFiltered) {
+          warning = "the search could not decode some messages";
+        }
+        yield page.messages;
+        saved += page.messages.length;
+        scanned += page.scanned;
+        setProgress(`${count(saved)} found in ${counted(scanned, "message")}.`);
       }
-      if (page.unreadable.length > 0) warning = "some record batches are corrupt or too large";
-      if (page.trimmed?.length) warning = "some messages were deleted before they were read";
-      if (page.untested) warning = "some messages are too large for a condition";
-      if (page.undecoded && window.isFiltered) {
-        warning = "the search could not decode some messages";
-      }
-      const part = new Blob(
-        page.messages.map((each) => isCsv ? csvRow(each, display) : `${JSON.stringify(each)}\n`),
-      );
+    }
+    const append = (next: BlobPart[]) => {
+      const part = new Blob(next);
       parts.push(part);
       bytes += part.size;
-      saved += page.messages.length;
-      scanned += page.scanned;
-      setProgress(`${count(saved)} found in ${counted(scanned, "message")}.`);
-    }
-    saveFile(`${view.topic}.${isCsv ? "csv" : "jsonl"}`, parts);
+    };
+    await write(pages(), { append, display });
+    if (closed.signal.aborted) return;
+    saveFile(`${view.topic}.${extension}`, parts);
     if (warning !== "") throw new Error(`The file is incomplete, because ${warning}.`);
     onClose();
   };
-  const from = view.start.at === "offset" || view.start.at === "time"
-    ? "the start position"
-    : "the oldest";
+  const hasStart = view.start.at === "offset" || view.start.at === "time";
+  const from = hasStart ? "the start position" : "the oldest";
+  const inList = hasStart ? `in the list, from ${from}` : "in the list";
   return (
     <Dialog title="Download messages" action="Download" onClose={onClose} onSubmit={download}>
       <Field label="Messages">
         <Select
           options={[
-            ["listed", `The ${counted(window.messages.length, "message")} in the list`],
+            ["listed", `The ${counted(listed.length, "message")} ${inList}`],
             [
               "all",
               `All ${window.isFiltered ? "matches" : "messages"} from ${from}, up to ${sizeLimit}`,
@@ -85,14 +96,15 @@ export function DownloadDialog({ display, onClose, view, window }: {
       </Field>
       <div class="field">
         <span>File type</span>
-        <Choice label="File type" options={FILE_TYPES} value={type} onChange={setType} />
-        <small>
-          {isCsv
-            ? "The columns of the list, for a spreadsheet."
-            : "One message per line, with its exact key, value and headers."}
-        </small>
+        <Choice label="File type" options={TYPE_NAMES} value={type} onChange={setType} />
+        <small>{hint}</small>
       </div>
       {progress !== "" && <Notice>{progress}</Notice>}
     </Dialog>
   );
+}
+
+function isBefore(start: Start, { offset, timestamp }: Message): boolean {
+  if (start.at === "offset") return offset < start.offset;
+  return start.at === "time" && Date.parse(timestamp ?? "") < Date.parse(start.time);
 }

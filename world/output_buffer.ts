@@ -4,8 +4,7 @@
  * @module
  */
 
-import { printableJson } from "../../world/mod.ts";
-import type { Output } from "../common/mod.ts";
+import { printableJson } from "./printable.ts";
 
 const BUFFER_BYTES = 256 * 1024;
 /** JSON escapes a byte as at most six. */
@@ -20,15 +19,20 @@ const MAY_NEED_ESCAPE: Readonly<Uint8Array> = Uint8Array.from(
   (_, byte) => Number(byte < 0x20 || [0x22, 0x5c, 0x7f, 0xc2, 0xe2].includes(byte)),
 );
 
+/** Takes the buffered bytes, which are valid only during the call. */
+interface Sink {
+  outBytes(bytes: Uint8Array): void;
+}
+
 /** The methods append, and write only when the buffer is full. Call {@link flush} at the end. */
 export class OutputBuffer {
-  readonly #output: Pick<Output, "outBytes">;
+  readonly #output: Sink;
   readonly #bytes = new Uint8Array(BUFFER_BYTES);
   /** The JSON of each character that has been met, by its bytes as a number. */
   readonly #escapes: Map<number, Uint8Array> = new Map();
   #at = 0;
 
-  constructor(output: Pick<Output, "outBytes">) {
+  constructor(output: Sink) {
     this.#output = output;
   }
 
@@ -100,9 +104,10 @@ export class OutputBuffer {
   #escapeOf(source: Uint8Array, start: number, length: number): Uint8Array {
     let code = 0;
     for (let at = start; at < start + length; at++) code = code << 8 | source[at]!;
-    return this.#escapes.getOrInsertComputed(code, () => {
+    if (!this.#escapes.has(code)) {
       const character = new TextDecoder().decode(source.subarray(start, start + length));
-      return ENCODER.encode(printableJson(character).slice(1, -1));
-    });
+      this.#escapes.set(code, ENCODER.encode(printableJson(character).slice(1, -1)));
+    }
+    return this.#escapes.get(code)!;
   }
 }
