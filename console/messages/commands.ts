@@ -38,7 +38,7 @@ export function messageCommands(
   const path = ["topics", topic, "messages"];
   // Escape everything but printable ASCII, because terminals interpret control characters when they
   // are pasted. A browser may drop a repeated space.
-  const body = JSON.stringify({ key, value, headers }).slice(0, TEXT_CHARACTERS_MAX)
+  const body = JSON.stringify({ partition, key, value, headers }).slice(0, TEXT_CHARACTERS_MAX)
     .replace(/[^ -~]|(?<= ) /g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
   const consume = kcat(connection, topic);
   const post = curl(connection, apiPath(path));

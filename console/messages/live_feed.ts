@@ -6,8 +6,8 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { Backoff } from "../../world/backoff.ts";
-import { apiPath, type Message, type MessagePage } from "../api/mod.ts";
-import { filterQuery, type MessageWindow, type View } from "./message_window.ts";
+import { apiPath, asRequestError, type Message, type MessagePage, request } from "../api/mod.ts";
+import { filterQuery, type MessageWindow, offsetsBetween, type View } from "./message_window.ts";
 
 /** Messages are batched for this interval, so that the list renders only a few times per second. */
 const BATCH_INTERVAL_MS = 200;
@@ -23,7 +23,7 @@ const BACKOFF = new Backoff({ minMs: 250, maxMs: 5000 });
  */
 export function useLiveFeed(window: MessageWindow, view: View, isEnabled: boolean): boolean {
   const [isReconnecting, setReconnecting] = useState(false);
-  const canStart = isEnabled && window.after !== null;
+  const canStart = isEnabled && window.after !== null && !window.error?.isRefusal;
   useEffect(() => {
     if (!canStart) return;
     const feed = new LiveFeed(window, view, setReconnecting);
@@ -32,15 +32,18 @@ export function useLiveFeed(window: MessageWindow, view: View, isEnabled: boolea
   return isEnabled && isReconnecting;
 }
 
-class LiveFeed {
+/** Owns the stream of one window, from its construction until {@link close}. */
+export class LiveFeed {
   readonly #window: MessageWindow;
   readonly #view: View;
   readonly #onReconnecting: (isReconnecting: boolean) => void;
   #source: EventSource;
+  readonly #closed = new AbortController();
   #buffer: Message[] = [];
   #trimmed: MessagePage["trimmed"] = [];
-  /** Page cursor after the last event. */
-  #after: string;
+  /** Page cursors before and after the buffered events. */
+  #before = "";
+  #after = "";
   #flushTimer = 0;
   #reconnectTimer = 0;
   #failures = 0;
@@ -53,12 +56,13 @@ class LiveFeed {
     this.#window = window;
     this.#view = view;
     this.#onReconnecting = onReconnecting;
-    this.#after = window.after!;
     this.#source = this.#connect();
   }
 
   #connect(): EventSource {
     const { topic } = this.#view;
+    this.#before = this.#window.after!;
+    this.#after = this.#before;
     const query = { after: this.#after, ...filterQuery(this.#view) };
     const path = apiPath(["topics", topic, "messages", "live"], query);
     const source = new EventSource(path);
@@ -67,10 +71,20 @@ class LiveFeed {
       // The browser reconnects automatically with Last-Event-ID, except after an HTTP error, such
       // as 503 from a starting node or 502 from a proxy.
       if (source.readyState !== EventSource.CLOSED) return;
+      this.flush();
+      // The flush may have connected again.
+      this.#source.close();
       const delayMs = BACKOFF.ceilingMs(++this.#failures);
       this.#reconnectTimer = Number(
         globalThis.setTimeout(() => this.#source = this.#connect(), delayMs),
       );
+      // An event source doesn't tell the status, so ask whether the user may still read.
+      const { signal } = this.#closed;
+      request(apiPath(["topics", topic, "messages"], { after: this.#after, limit: 1 }), { signal })
+        .catch((cause) => {
+          const error = asRequestError(cause);
+          if (error.isRefusal) this.#window.fail(error);
+        });
     };
     source.onopen = () => {
       this.#failures = 0;
@@ -91,30 +105,33 @@ class LiveFeed {
   #advanceTo(after: string): void {
     this.#after = after;
     if (this.#flushTimer !== 0) return;
-    this.#flushTimer = Number(globalThis.setTimeout(() => this.#flush(), BATCH_INTERVAL_MS));
+    this.#flushTimer = Number(globalThis.setTimeout(() => this.flush(), BATCH_INTERVAL_MS));
   }
 
-  #flush(): void {
+  /** Adds the buffered events. If the window's end has moved, the stream restarts from there. */
+  flush(): void {
+    globalThis.clearTimeout(this.#flushTimer);
     this.#flushTimer = 0;
     const messages = this.#buffer;
     const trimmed = this.#trimmed;
     if (messages.length === 0 && trimmed.length === 0) return;
     this.#buffer = [];
     this.#trimmed = [];
-    this.#window.add("newer", {
-      messages,
-      unreadable: [],
-      trimmed,
-      before: this.#window.after!,
-      after: this.#after,
-    });
+    const page = { messages, unreadable: [], trimmed, before: this.#before, after: this.#after };
+    if (this.#window.add("newer", page, page.before)) {
+      this.#window.scanned += offsetsBetween(page.before, page.after);
+      this.#before = page.after;
+    } else {
+      this.#source.close();
+      this.#source = this.#connect();
+    }
   }
 
-  /** Closes the stream, and flushes the buffered messages. */
+  /** Flushes the buffered messages, and closes the stream. */
   close(): void {
+    this.flush();
     this.#source.close();
+    this.#closed.abort();
     globalThis.clearTimeout(this.#reconnectTimer);
-    globalThis.clearTimeout(this.#flushTimer);
-    this.#flush();
   }
 }

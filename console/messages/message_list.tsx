@@ -110,6 +110,7 @@ export function MessageList(props: MessageListProps): JSX.Element {
               <span role="gridcell" class="number offset">{count(message.offset)}</span>
               {hasKeys && (
                 <span role="gridcell" class="key">
+                  {message.key === "" && <i>empty</i>}
                   {message.key !== null &&
                     preview(shown(message, "key", keyAs)!, KEY_CHARACTERS, { format: keyAs })}
                 </span>

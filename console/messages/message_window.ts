@@ -120,7 +120,11 @@ export class MessageWindow {
 
   /** Page cursor after the last message, or `null` before the first load. */
   get after(): string | null {
-    return this.#pages.at(-1)?.after ?? null;
+    return this.#cursorAt("newer");
+  }
+
+  #cursorAt(direction: Direction): string | null {
+    return (direction === "older" ? this.#pages[0]?.before : this.#pages.at(-1)?.after) ?? null;
   }
 
   /** Loads the first page. */
@@ -143,14 +147,16 @@ export class MessageWindow {
     try {
       for (let found = 0, requests = 1; found < PAGE_MESSAGES; requests++) {
         const scanMs = SCAN_TIME.ceilingMs(requests);
+        const from = this.#cursorAt(direction);
         const page = await this.#read(this.#pathOf(direction, { scanMs }), { signal });
         if (signal.aborted) return;
+        // The list asks again if it still needs a page.
+        if (!this.add(direction, page, from)) break;
         found += page.messages.length;
         this.scanned += page.scanned;
         this.undecoded += page.undecoded ?? 0;
         this.untested += page.untested ?? 0;
         if (page.isEnd) this.ended.add(direction);
-        this.add(direction, page);
         if (page.isEnd || !this.isFiltered) break;
       }
     } catch (error) {
@@ -164,14 +170,14 @@ export class MessageWindow {
 
   #pathOf(direction: Direction, limits: { limit?: number; scanMs?: number }): string {
     const { partition, since, topic, until } = this.#view;
-    const cursor = direction === "older" ? this.#pages[0]?.before : this.after;
+    const cursor = this.#cursorAt(direction);
     const query: Query = {
       limit: PAGE_MESSAGES,
       ...limits,
       ...filterQuery(this.#view),
       since,
       until,
-      ...(cursor !== undefined && cursor !== null
+      ...(cursor !== null
         ? { [direction === "older" ? "before" : "after"]: cursor }
         : { ...startQuery(this.#view.start), partition: partition ?? undefined }),
     };
@@ -204,6 +210,7 @@ export class MessageWindow {
 
   /** Loads the messages that arrived after the last one. */
   async loadNew(): Promise<void> {
+    if (this.after === null) return;
     this.isStopped = false;
     this.ended.delete("newer");
     await this.load("newer");
@@ -219,8 +226,16 @@ export class MessageWindow {
     this.#onChange();
   }
 
-  /** Adds a page, and evicts pages at the opposite end while the window exceeds its limits. */
-  add(direction: Direction, page: Page): void {
+  /**
+   * Adds a page, and evicts pages at the opposite end while the window exceeds its limits.
+   *
+   * ⛔ Returns false, and adds nothing, unless the window still ends at `from`, the cursor at which
+   * the page was read. Loads, the live feed and evictions all move that end. For example, the list
+   * and the feed both read after offset 100, and the slower of them would add 101 again.
+   */
+  add(direction: Direction, page: Page, from: string | null): boolean {
+    if (from !== this.#cursorAt(direction)) return false;
+    if (from === null) page = { ...page, before: earlierCursor(page.before, page.after) };
     if (direction === "older") {
       this.#pages.unshift(page);
       this.base -= page.messages.length;
@@ -233,6 +248,7 @@ export class MessageWindow {
     this.unreadable = this.#pages.flatMap(({ unreadable }) => unreadable);
     this.trimmed = this.#pages.flatMap(({ trimmed }) => trimmed);
     this.#onChange();
+    return true;
   }
 
   #isTooLarge(): boolean {
@@ -258,10 +274,42 @@ export class MessageWindow {
     }
   }
 
+  /** Shows an error of the live feed. */
+  fail(error: RequestError): void {
+    this.error = error;
+    this.#retryDirection = "newer";
+    this.#onChange();
+  }
+
   /** Cancels all requests. */
   close(): void {
     this.#requests.abort();
   }
+}
+
+/** Matches a partition and its offset in a page cursor, such as `0:17,1:5@id`. */
+const CURSOR_ENTRY = /(\d+):(\d+)/g;
+
+function offsetsOf(cursor: string): Map<number, number> {
+  return new Map([...cursor.matchAll(CURSOR_ENTRY)].map(([, at, offset]) => [+at!, +offset!]));
+}
+
+/**
+ * Limits each offset of `cursor` to that of `limit`. A start offset may lie beyond the end of a
+ * partition. Reading backward from there would return the messages that arrive later.
+ */
+function earlierCursor(cursor: string, limit: string): string {
+  const limits = offsetsOf(limit);
+  return cursor.replace(
+    CURSOR_ENTRY,
+    (_, at, offset) => `${at}:${Math.min(+offset, limits.get(+at) ?? Infinity)}`,
+  );
+}
+
+/** Counts the offsets between two page cursors. */
+export function offsetsBetween(before: string, after: string): number {
+  const starts = offsetsOf(before);
+  return [...offsetsOf(after)].reduce((sum, [at, end]) => sum + end - (starts.get(at) ?? 0), 0);
 }
 
 /** Returns the API's parameters for the filters on a message's content. */

@@ -7,7 +7,7 @@
 import "./messages.css";
 import type { JSX } from "preact";
 import { useEffect, useMemo, useReducer, useState } from "preact/hooks";
-import { type Message, type TopicDetails, useMay } from "../api/mod.ts";
+import { type Message, type TopicDetails, useMay, useStaleness } from "../api/mod.ts";
 import {
   count,
   counted,
@@ -34,7 +34,7 @@ import { MessageWindow, type View } from "./message_window.ts";
 import { ProduceDialog } from "./produce_dialog.tsx";
 import { ShareDialog } from "./share_dialog.tsx";
 import { Toolbar } from "./toolbar.tsx";
-import { displayOf, displayQuery, queryOf, viewOf } from "./view_query.ts";
+import { displayOf, displayQuery, linkToMessage, queryOf, viewOf } from "./view_query.ts";
 
 /**
  * A live view that was hidden for longer than this restarts at the newest messages instead of
@@ -100,13 +100,18 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
   };
   const scrollToEnd = () => {
     setAtEnd(true);
-    // In live mode the feed delivers the message, so loading it would duplicate it.
+    // In live mode the feed delivers the message.
     if (!isLive) void window.loadNew();
   };
   // If the page was opened by a link to one message, the view is limited to that message's
   // partition and offset. A search drops both limits, so that it covers the entire topic.
   const search = (change: Partial<View>) =>
     show({ ...opensFirst && { partition: null, start: { at: "newest" } }, ...change });
+  const select = (message: Message) => {
+    setSelected(message);
+    // Unlike `go()`, this doesn't reload the list at the new offset.
+    if (opensFirst) history.replaceState(null, "", linkToMessage(topic.name, message));
+  };
   const setDisplay = (next: Display) =>
     go(
       linkTo(["topics", topic.name], {
@@ -123,7 +128,12 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
         event.key === "Escape" && !(event.target as Element).closest("dialog") && setSelected(null)}
     >
       <div class="toolbar">
-        <Toolbar view={view} partitionCount={topic.partitionCount} onChange={show} />
+        <Toolbar
+          view={view}
+          partitionCount={topic.partitionCount}
+          onChange={show}
+          onSearch={(filter) => search({ filter })}
+        />
         <span class="actions">
           <button
             type="button"
@@ -166,7 +176,7 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
               display={display}
               hasPartitions={hasPartitions}
               selected={selected}
-              onChoose={setSelected}
+              onChoose={select}
               isAtEnd={isAtEnd}
               onScrolled={(isAtEnd) => {
                 setAtEnd(isAtEnd);
@@ -384,6 +394,8 @@ function Status(
   },
 ): JSX.Element {
   const { error, isFiltered, loading, messages, scanned, trimmed, unreadable } = window;
+  // The stream of a node that hangs stays open.
+  const isUnreachable = useStaleness()?.error.code === "unreachable";
   if (error !== null && messages.length > 0) {
     return (
       <Notice isWarning>
@@ -402,7 +414,8 @@ function Status(
   }
   return (
     <div class="status" role="status">
-      {isLive && (isReconnecting ? "Reconnecting …" : <span class="is-live">Live</span>)}
+      {isLive &&
+        (isReconnecting || isUnreachable ? "Reconnecting …" : <span class="is-live">Live</span>)}
       {isFiltered
         ? <span>{count(messages.length)} found in {count(scanned)} messages</span>
         : window.after !== null && <span>{counted(messages.length, "message")} shown</span>}

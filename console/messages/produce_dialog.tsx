@@ -9,7 +9,6 @@ import { useRef, useState } from "preact/hooks";
 import type { MessagePosition } from "../../client/message_types.ts";
 import { apiPath, type Bytes, type Message, request, usePolled } from "../api/mod.ts";
 import {
-  bytesText,
   Choice,
   count,
   Dialog,
@@ -19,6 +18,7 @@ import {
   Input,
   Notice,
   Select,
+  useListener,
 } from "../ui/mod.ts";
 import { isBinary, preview } from "./decoding.ts";
 import { objectOf, TEXT_CHARACTERS_MAX } from "./values.ts";
@@ -28,7 +28,15 @@ const SOURCES = ["Text", "File", "Tombstone"] as const;
 /** No node accepts a larger message, and encoding a much larger file would crash the page. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 const PREVIEW_CHARACTERS = 80;
+const LINE_END = /\r\n?|\n/g;
 const SESSION_REFRESH_MS = 60_000;
+
+/** A header in the form. Only a header of the original message may lack a name. */
+interface HeaderDraft {
+  readonly name: string;
+  readonly value: Bytes | null;
+  readonly isNew?: boolean;
+}
 
 /** Props of {@link ProduceDialog}. */
 export interface ProduceDialogProps {
@@ -50,16 +58,19 @@ export interface ProduceDialogProps {
 export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   const { onClose, onProduced, original, partitionCount, topic } = props;
   const [key, setKey] = useState(original?.key ?? "");
-  const [value, setValue] = useState(original?.value ?? "");
+  const [value, setValue] = useState(
+    typeof original?.value === "string" ? original.value.replace(LINE_END, "\n") : "",
+  );
   const placeholderText = readOnlyPlaceholder(original?.value ?? "");
   const [source, setSource] = useState<typeof SOURCES[number]>(
     original?.value === null ? "Tombstone" : "Text",
   );
   const fileInput = useRef<HTMLInputElement>(null);
-  const [headers, setHeaders] = useState<readonly { name: string; value: Bytes | null }[]>(
-    original?.headers ?? [],
-  );
-  const [partition, setPartition] = useState("");
+  const [headers, setHeaders] = useState<readonly HeaderDraft[]>(original?.headers ?? []);
+  const [chosenPartition, setPartition] = useState<string | null>(null);
+  const isSameKey = original !== null && key === (original.key ?? "");
+  // The original's producer may have had another partitioner than the node.
+  const partition = chosenPartition ?? (isSameKey ? `${original.partition}` : "");
   const [position, setPosition] = useState<MessagePosition | null>(null);
   /**
    * A retry of the same message reuses its idempotency key, so a lost response causes no duplicate.
@@ -70,15 +81,24 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
   const decoded = original === null ? props.sample?.decoded : undefined;
   const [keySchema, setKeySchema] = useState(decoded?.key?.json ? "latest" : "");
   const [valueSchema, setValueSchema] = useState(decoded?.value ? "latest" : "");
+  // Enter in a field must not send a message whose value is still to be typed.
+  useListener(document, "keydown", (event: KeyboardEvent) => {
+    const isEmpty = source === "Text" && placeholderText === null && value === "";
+    if (event.key === "Enter" && event.target instanceof HTMLInputElement && isEmpty) {
+      event.preventDefault();
+    }
+  });
   const send = async () => {
     const body = {
-      ...(key !== "" && { key }),
+      key: isSameKey ? original.key : key || null,
       value: source === "Text"
-        ? value
+        ? placeholderText === null ? withLineEndsOf(original?.value, value) : original!.value
         : source === "File"
         ? await readFile(fileInput.current!.files![0]!)
         : null,
-      headers: headers.filter(({ name }) => name !== ""),
+      headers: headers.filter(({ isNew, name }) => !isNew || name !== "").map((
+        { name, value },
+      ) => ({ name, value })),
       ...(partition !== "" && { partition: Number(partition) }),
     };
     const text = JSON.stringify([body, keySchema, valueSchema]);
@@ -109,7 +129,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
     >
       <div class="side-by-side">
         <Field label="Key" hint="Messages with the same key stay in order.">
-          {typeof key === "string" && !isBinary(original?.key ?? "")
+          {typeof key === "string" && fitsInput(original?.key ?? "")
             ? (
               <Input
                 class="mono"
@@ -153,14 +173,14 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
                 rows={7}
                 spellcheck={false}
                 autofocus
-                value={value as string}
+                value={value}
                 onInput={(event) => setValue(event.currentTarget.value)}
               />
             )
             : <input disabled aria-label="Value" value={placeholderText} />}
           <small>
             {placeholderText === null
-              ? (valueSchema ? "JSON that fits the schema." : hintFor(value as string))
+              ? (valueSchema ? "JSON that fits the schema." : hintFor(value))
               : "The value is sent unchanged."}
           </small>
         </Field>
@@ -177,12 +197,13 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
       )}
       <fieldset class="headers">
         <legend>Headers</legend>
-        {headers.map(({ name, value }, index) => (
+        {headers.map(({ isNew, name, value }, index) => (
           <div class="header" key={index}>
             <Input
               class="mono"
               aria-label="Header name"
               placeholder="name"
+              required={isNew && value !== ""}
               value={name}
               onText={(name) => setHeader(index, { name })}
             />
@@ -190,10 +211,10 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
               class="mono"
               aria-label="Header value"
               placeholder="value"
-              disabled={isBinary(value ?? "")}
-              value={isBinary(value ?? "")
-                ? preview(value!, PREVIEW_CHARACTERS)
-                : value as string | null ?? ""}
+              disabled={!isNew && !fitsInput(value ?? "")}
+              value={isNew || fitsInput(value ?? "")
+                ? value as string | null ?? ""
+                : preview(value!, PREVIEW_CHARACTERS)}
               onText={(value) => setHeader(index, { value })}
             />
             <IconButton
@@ -206,7 +227,7 @@ export function ProduceDialog(props: ProduceDialogProps): JSX.Element {
         <button
           type="button"
           class="plain"
-          onClick={() => setHeaders([...headers, { name: "", value: "" }])}
+          onClick={() => setHeaders([...headers, { name: "", value: "", isNew: true }])}
         >
           <Icon name="plus" />Add a header
         </button>
@@ -230,13 +251,27 @@ function reveal(element: HTMLElement | null): void {
 
 async function readFile(file: File): Promise<Bytes> {
   if (file.size > FILE_BYTES_MAX) {
-    const sizeLimit = bytesText(FILE_BYTES_MAX);
-    const fileSize = bytesText(file.size);
     throw new Error(
-      `${file.name} has ${fileSize}, but a message can have at most ${sizeLimit}. Choose a smaller file.`,
+      `${file.name} has ${count(file.size)} bytes, but a message can have at most ` +
+        `${count(FILE_BYTES_MAX)}. Choose a smaller file.`,
     );
   }
   return { base64: new Uint8Array(await file.arrayBuffer()).toBase64() };
+}
+
+/** Whether a one-line input can edit the bytes. It would remove line breaks. */
+function fitsInput(bytes: Bytes): boolean {
+  return !isBinary(bytes) && !/[\r\n]/.test(bytes as string);
+}
+
+/**
+ * A text area turns each line end into LF. This restores those of the original, in their order.
+ * Additional lines get its last one.
+ */
+function withLineEndsOf(original: Bytes | null | undefined, text: string): string {
+  const ends = typeof original === "string" && original.match(LINE_END) || ["\n"];
+  let line = 0;
+  return text.replace(LINE_END, () => ends[line++] ?? ends.at(-1)!);
 }
 
 function randomKey(): string {

@@ -14,10 +14,11 @@ export interface ToolbarProps {
   view: View;
   partitionCount: number;
   onChange: (change: Partial<View>) => void;
+  onSearch: (text: string) => void;
 }
 
 /** Controls for the start position, the partition and the text search. */
-export function Toolbar({ onChange, partitionCount, view }: ToolbarProps): JSX.Element {
+export function Toolbar({ onChange, onSearch, partitionCount, view }: ToolbarProps): JSX.Element {
   const { filter, partition, start } = view;
   return (
     <>
@@ -38,7 +39,7 @@ export function Toolbar({ onChange, partitionCount, view }: ToolbarProps): JSX.E
       <SearchField
         label="Search keys, values and headers"
         value={filter}
-        onChange={(filter) => onChange({ filter })}
+        onChange={onSearch}
       />
     </>
   );

@@ -7,12 +7,14 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { readXlsx } from "hucre/xlsx";
 import type { Locator } from "../tools/playwright.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Message, MessagePage } from "../../server/protocols/http/api.ts";
-import { type RunningCluster, stepsOf, withCluster } from "../cluster/mod.ts";
+import { type RunningCluster, stepsOf, walrus, withCluster } from "../cluster/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
+import { inFolder } from "../helpers/world/mod.ts";
 import { usersBy } from "../helpers/users.ts";
 import {
   assertUsable,
@@ -31,6 +33,12 @@ const FIRST_MS = (Math.floor(Date.now() / 60_000) - ORDERS) * 60_000;
 const HOSTILE = `=it's "$(exit 1)" \`id\` \\' \\\\ !! %s é\n; exit 1 #\\`;
 const UUID = "123e4567-e89b-12d3-a456-426614174000";
 const AVRO = Uint8Array.fromHex("00000000070a416c696365f601");
+/** Values that a spreadsheet, or a writer of its files, tends to change. */
+const CELLS = [
+  ...["1234567890123456789", "01067", "+4915112345678", "=1+1", "- buy milk", " é😀\t<&> "],
+  ...["one\r\ntwo\nthree", "a bell \x07 and an \x1b[0m escape", "_x0041_ \uffff", "constructor"],
+  "x".repeat(32_767),
+];
 const PASSWORD = "open 'sesame'";
 
 Deno.test({
@@ -204,7 +212,8 @@ async function useMessages(
     await dialog.getByRole("combobox").selectOption("all");
     await assertUsable(page, "download");
     const ids = Array.from({ length: ORDERS / 2 }, (_, at) => 2 * at + 1);
-    assert.deepEqual(idsOf(await download(button("Download", dialog))), ids);
+    const lines = parseLines<{ text: string }>(await download(button("Download", dialog)));
+    assert.deepEqual(lines.map(({ text }) => JSON.parse(text).id), ids);
     await button("Share").click();
     assert.deepEqual(idsOf(await run(await copy("Read with curl and jq"))), ids);
   });
@@ -277,6 +286,83 @@ async function useMessages(
       textOf(await download(button("Download", dialog))),
       /^"timestamp",.*\r\n"[^"]+","0","0","'=it's ""\$/,
     );
+  });
+
+  await step("downloads exact cells, and lines that put --json loads", async () => {
+    const previousUrl = page.url();
+    for (const topic of ["cells", "copy"]) await client.register(topic);
+    await client.produce("cells", CELLS);
+    await client.produce("cells", { key: AVRO, value: null, headers: [{ name: "", value: "" }] });
+    const save = async (type: string) => {
+      await button("Download", result).click();
+      await dialog.getByText(type, { exact: true }).click();
+      return await download(button("Download", dialog));
+    };
+    await open("cells");
+    await row("no value").waitFor();
+    const xlsx = await save("XLSX");
+    if (Deno.args[0]) await Deno.writeFile(`${Deno.args[0]}/cells.xlsx`, xlsx);
+    const rows = (await readXlsx(xlsx)).sheets[0]!.rows.slice(1);
+    assert.deepEqual(rows.map((cells) => cells[4]), [...CELLS, ""]);
+    assert.equal(rows.at(-1)![5], "yes");
+    assert.equal((await save("CSV")).subarray(0, 3).toHex(), "efbbbf");
+    await inFolder(async (folder) => {
+      await Deno.writeFile(`${folder}/lines`, await save("JSON Lines"));
+      const put = ["put", "copy", "--json", "--file", `${folder}/lines`];
+      const { code, error } = await walrus(["cli", "--addr", clientAddress, ...put]);
+      assert.equal(code, 0, error);
+    });
+    assert.deepEqual(await latest("copy"), await latest("cells"));
+    await client.put("cells", "x".repeat(32_768));
+    await open("cells");
+    await row("no value").waitFor();
+    await button("Download", result).click();
+    await dialog.getByText("XLSX").click();
+    await button("Download", dialog).click();
+    await dialog.getByText("offset 12 of partition 0 has more than the 32,767").waitFor();
+    await assertUsable(page, "too-long");
+    await page.goto(previousUrl);
+  });
+
+  await step("resends an equal copy, and searches beyond a linked message", async () => {
+    const previousUrl = page.url();
+    await client.createTopic("copies", { partitions: 5 });
+    await client.produce("copies/1", "elsewhere");
+    const headers = [{ name: "", value: "nameless" }, { name: "null", value: null }];
+    await client.produce("copies/3", { key: "", value: "a\r\nb\nc", headers });
+    await open("copies?partition=3&from=0&open=1");
+    await button("Resend").click();
+    await button("Send").click();
+    await page.getByText("partition 3 at offset 1").waitFor();
+    await dialog.locator("textarea").fill("a\nb\nd");
+    await button("Send another").click();
+    await page.getByText("partition 3 at offset 2").waitFor();
+    await assertUsable(page, "copy");
+    const copies = (await latest("copies")).filter(({ partition }) => partition === 3);
+    assert.deepEqual(
+      copies.map(({ headers, key, value }) => ({ headers, key, value })),
+      ["c", "c", "d"].map((end) => ({ headers, key: "", value: `a\r\nb\n${end}` })),
+    );
+    await page.keyboard.press("Escape");
+    await row("a b d").click();
+    assert.match(page.url(), /partition=3&from=2&open=1$/);
+    await page.getByRole("searchbox").fill("elsewhere");
+    await found(1, "4");
+    await page.goto(previousUrl);
+  });
+
+  await step("lists a new message once after a start beyond the end", async () => {
+    const previousUrl = page.url();
+    await client.register("short");
+    await open("short?from=500");
+    await page.getByText("No messages here").waitFor();
+    await button("Live").click();
+    await client.put("short", "first");
+    await row("first").first().waitFor();
+    await client.put("short", "second");
+    await row("second").first().waitFor();
+    await page.getByText("2 messages shown").waitFor();
+    await page.goto(previousUrl);
   });
 
   await step("reports messages that were deleted while the live view was hidden", async () => {
