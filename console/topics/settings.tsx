@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { type Dispatch, type StateUpdater, useState } from "preact/hooks";
 import { compressionWarningOf } from "../../server/common/compression_warning.ts";
 import {
   apiPath,
@@ -35,20 +35,21 @@ const REPLICATION_FACTOR = "replication.factor";
 const REPLICAS_OFFERED_MAX = 7;
 
 /** The edits in the form. An unedited field follows changes by other clients. */
-interface Update {
+export interface Update {
   settings: SettingEdits;
   partitions?: number | undefined;
   replicationFactor?: number | undefined;
 }
 
 /** A form for a topic's partition count, replication factor and settings. */
-export function Settings({ nodeCount, onChanged, topic }: {
+export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, topic }: {
+  /** The topic's page holds the edits, so that they survive a change of tabs. */
+  draft: [Update, Dispatch<StateUpdater<Update>>];
   topic: TopicDetails;
   nodeCount: number | null;
   /** Resolves when `topic` has been polled again. */
   onChanged: () => Promise<void>;
 }): JSX.Element {
-  const [update, setUpdate] = useState<Update>({ settings: {} });
   const may = useMay();
   const mayAlter = may("alterConfigs", "topic", topic.name);
   const [isSaved, setSaved] = useState(false);

@@ -16,11 +16,11 @@ import {
   usePolled,
 } from "../api/mod.ts";
 import { MessagesPage } from "../messages/mod.ts";
-import { bytesText, type Column, count, ItemPage, linkTo, Table } from "../ui/mod.ts";
+import { bytesText, type Column, count, ItemPage, linkTo, Notice, Table } from "../ui/mod.ts";
 import { Consumers } from "./consumers.tsx";
 import { DeleteTopicDialog, TrimDialog } from "./deletion.tsx";
 import { Keys } from "./keys.tsx";
-import { Settings } from "./settings.tsx";
+import { Settings, type Update } from "./settings.tsx";
 import { Summary } from "./summary.tsx";
 import { Writers } from "../clients/mod.ts";
 
@@ -62,6 +62,7 @@ export function TopicPage(
     return () => globalThis.clearTimeout(timer);
   }, []);
   const [dialog, setDialog] = useState<"trim" | "delete" | null>(null);
+  const draft = useState<Update>({ settings: {} });
   /** Reloads the messages after each trim. */
   const [trims, setTrims] = useState(0);
   const onTrimmed = () => {
@@ -91,6 +92,9 @@ export function TopicPage(
               </a>
             ))}
           </nav>
+          {requested === "" && !mayRead && (
+            <Notice>You are not authorized to read this topic's messages.</Notice>
+          )}
           {tab === "partitions"
             ? <Partitions topic={topic} />
             : tab === "keys"
@@ -102,6 +106,7 @@ export function TopicPage(
             : tab === "settings"
             ? (
               <Settings
+                draft={draft}
                 topic={topic}
                 nodeCount={cluster?.nodes.length ?? null}
                 onChanged={polled.refresh}

@@ -37,6 +37,15 @@ export function aclEntryOf(
   return { operation, resource, name: resource === "cluster" ? "" : name };
 }
 
+/** @throws {Error} if the ACL names topics that can't exist. The node would store it. */
+export function checkAcl({ name, resource }: AclBinding): void {
+  if (resource !== "topic" || /^[\w.-]{0,249}\*?$/.test(name)) return;
+  throw new Error(
+    `No topic can be named “${name}”. Enter one name or one prefix, such as orders or shop.*, ` +
+      "without spaces.",
+  );
+}
+
 /** Summarizes a user's ACLs in one line: `read, write topics shop.*`. */
 export function aclsText(acls: readonly AclBinding[]): string {
   if (acls.some(isSuperuserAcl)) return "superuser";

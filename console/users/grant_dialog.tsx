@@ -6,10 +6,16 @@
 
 import type { JSX } from "preact";
 import { useContext, useRef, useState } from "preact/hooks";
-import { isUserName, PASSWORD_ENDS_CERTIFICATE } from "../../server/common/acls.ts";
-import { apiPath, request, SessionContext } from "../api/mod.ts";
+import {
+  isUserName,
+  otherLoginOf,
+  PASSWORD_ENDS_CERTIFICATE,
+  RESERVED_PRINCIPALS,
+  USER_NAME_RULE,
+} from "../../server/common/acls.ts";
+import { apiPath, asRequestError, request, SessionContext } from "../api/mod.ts";
 import { Dialog, Field, go, Input, linkTo, Notice, Select } from "../ui/mod.ts";
-import { aclEntryOf, COMMON_ACLS, TOPIC_OPERATIONS } from "./acls.ts";
+import { aclEntryOf, checkAcl, COMMON_ACLS, TOPIC_OPERATIONS } from "./acls.ts";
 
 const PRESETS = [...Object.keys(TOPIC_OPERATIONS), ...Object.keys(COMMON_ACLS)];
 
@@ -20,7 +26,7 @@ export function GrantDialog({ onClose }: { onClose: () => void }): JSX.Element {
   const [password, setPassword] = useState("");
   const [preset, setPreset] = useState(PRESETS[0]!);
   const [topic, setTopic] = useState("");
-  /** The name of the user that was already created, so that a retry only adds the ACLs. */
+  /** The name of the user that this dialog has created. A retry may change its password. */
   const created = useRef("");
   const operations = TOPIC_OPERATIONS[preset];
   const mayHavePassword = name === "" || isUserName(name);
@@ -28,15 +34,26 @@ export function GrantDialog({ onClose }: { onClose: () => void }): JSX.Element {
   const grant = async () => {
     const add = operations?.map((each) => aclEntryOf(each, "topic", topic)) ?? COMMON_ACLS[preset]!;
     if (add.length === 0 && !hasPassword) throw new Error("Choose some ACLs, or set a password.");
-    if (hasPassword && created.current !== name) {
+    if (name !== name.trim()) throw new Error("Remove the space before or after the name.");
+    const hasOtherLogin = otherLoginOf(name, { hasClientCa, issuers }) !== null;
+    if (!isUserName(name) && !hasOtherLogin && !RESERVED_PRINCIPALS.includes(name)) {
+      throw new Error(`Nobody can log in as ${name}: ${USER_NAME_RULE}.`);
+    }
+    add.forEach(checkAcl);
+    if (hasPassword) {
       // Without this header, the request would change the password of an existing user with this
       // name.
-      const headers = { "if-none-match": "*" };
+      const headers = created.current === name ? {} : { "if-none-match": "*" };
       await request(apiPath(["users", name]), { method: "PUT", headers, body: { password } });
       created.current = name;
     }
     if (add.length > 0) {
-      await request(apiPath(["users", name, "acls"]), { method: "POST", body: { add } });
+      await request(apiPath(["users", name, "acls"]), { method: "POST", body: { add } })
+        .catch((error) => {
+          if (created.current !== name) throw error;
+          const { message } = asRequestError(error);
+          throw new Error(`The user ${name} was created, but has no ACLs yet: ${message}`);
+        });
     }
     go(linkTo(["users", name]));
   };
