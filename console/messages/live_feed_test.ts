@@ -80,7 +80,7 @@ const ACTIONS = fc.record({
   size: fc.constantFrom(1, 2, 250, 2450),
 });
 
-Deno.test("A window lists each message once, in order, whatever the user and the feed do", async () => {
+Deno.test("A window lists each message once, in order, after any actions", async () => {
   const { EventSource } = globalThis;
   const views = fc.array(fc.tuple(STARTS, fc.array(ACTIONS, { minLength: 40, maxLength: 80 })), {
     minLength: 1,
