@@ -11,7 +11,7 @@
  * is, when A and B are acknowledged.
  *
  * ⛔ Only the head is ever sent again. A leader that has forgotten the producer takes a repeated
- * batch for the oldest one, and stores it after a gap (docs/internals/producers.md).
+ * batch for the oldest one, and stores it after a gap (docs/internals/replication.md).
  *
  * @module
  */

@@ -18,7 +18,9 @@ Deno.test("renderDocs() has the runbook of each cluster problem", () => {
   const pages = renderDocs(`${ROOT}/docs/operating`);
   const source = ["reports/cluster_problems.ts", "protocols/http/routes/nodes.ts"]
     .map((path) => Deno.readTextFileSync(`${ROOT}/server/${path}`)).join();
-  const named = [...source.matchAll(/"([\w/-]+\.md)"/g)].map(([, path]) => path!);
+  const named = [...source.matchAll(/"([\w/-]+\.md)(?:#([\w-]+))?"/g)];
   assert.ok(named.length > 15);
-  assert.deepEqual(named.filter((path) => !(path in pages)), []);
+  for (const [link, path, section] of named) {
+    assert.ok(pages[path!]?.includes(section ? `id="${section}"` : "<h1"), link);
+  }
 });

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `deno task release:publish`: signs and publishes dist/release. The release workflow calls it, and
-# docs/internals/releasing.md lists its variables. Requires cosign, gh, skopeo, and npm 11.5.1 or later.
+# docs/internals/development.md lists its variables. Requires cosign, gh, skopeo, and npm 11.5.1 or later.
 set -euo pipefail
 
 version=$(node -p 'require("./deno.json").version')

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# release_notes.sh VERSION: prints that version's section of the changelog, and a link to its test results.
+# release_notes.sh VERSION: prints that version's section of the changelog.
 # Run it in the repository's root.
 set -euo pipefail
 
@@ -9,6 +9,3 @@ if [ -z "$notes" ]; then
   exit 1
 fi
 printf '%s\n' "$notes"
-# GitHub Actions sets both variables. Elsewhere, the link is relative to the repository's root.
-root=${GITHUB_REPOSITORY:+${GITHUB_SERVER_URL:?}/$GITHUB_REPOSITORY/blob/v$1/}
-printf '\n[Results of the nightly tests](%sdocs/internals/testing.md#recorded-results)\n' "$root"

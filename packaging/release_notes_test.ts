@@ -12,13 +12,6 @@ test("The release notes have only their version's section of the changelog", asy
   assert.doesNotMatch(stdout, /^## |^### (Faults of 0.2.0|Libraries)$/m);
 });
 
-test("The release notes link to the recorded test results of their tag", async () => {
-  const env = { GITHUB_SERVER_URL: "https://example.com", GITHUB_REPOSITORY: "a/b" };
-  const { stdout } = await notesOf("0.2.0", env);
-  const link = "(https://example.com/a/b/blob/v0.2.0/docs/internals/testing.md#recorded-results)";
-  assert.ok(stdout.includes(link));
-});
-
 test("A version without a section in the changelog can't be published", async () => {
   const { stderr, success } = await notesOf("0.2");
   assert.ok(!success);

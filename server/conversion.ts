@@ -1,6 +1,6 @@
 /**
  * Converts a cluster whose metadata version this build reads but doesn't write (rule UP5 in
- * docs/internals/upgrades.md). Each node does this at its start, when only Raft runs:
+ * docs/internals/metadata.md). Each node does this at its start, when only Raft runs:
  *
  * 1. It registers, which records that it supports the new version.
  * 2. It waits until every other member has registered too, or has been declared lost.

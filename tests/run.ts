@@ -5,8 +5,6 @@
  * | --------- | ------- |
  * | `SUITE` | runs a suite of `runner/gate.ts` |
  * | `nightly [PART…]` | runs these parts of `runner/nightly.ts`, or all of them |
- * | `nightly --record [PART…]` | also records each outcome: see `runner/records.ts` |
- * | `nightly --table` | only regenerates the table of records, after a change of the parts |
  * | `nightly --list` | lists the parts |
  * | `--results FILE` | also writes the results as JSON |
  *
@@ -25,7 +23,6 @@ import { SUITES } from "./runner/gate.ts";
 import { PARTS } from "./runner/nightly.ts";
 import { NightlyRun } from "./runner/nightly_run.ts";
 import type { Phase } from "./runner/phases.ts";
-import { writeRecords } from "./runner/records.ts";
 import {
   countsOf,
   describeResults,
@@ -53,9 +50,7 @@ const { positionals: [suite = "", ...parts], values } = parseArgs({
   allowPositionals: true,
   options: {
     list: { type: "boolean" },
-    record: { type: "boolean" },
     results: { type: "string" },
-    table: { type: "boolean" },
   },
 });
 // CI's log files are not accessible, and the gate prints the output of the tasks that it calls.
@@ -67,8 +62,7 @@ Deno.addSignalListener("SIGTERM", () => stop.abort("SIGTERM"));
 if (suite === "nightly") {
   const unknown = parts.find((part) => !Object.hasOwn(PARTS, part));
   if (values.list || unknown !== undefined) listParts(unknown);
-  if (values.table) writeRecords({});
-  else await runNightly(parts.length > 0 ? parts : Object.keys(PARTS));
+  await runNightly(parts.length > 0 ? parts : Object.keys(PARTS));
 } else if (suite === "gate") {
   const reason = `the gate timed out after ${GATE_MINUTES_MAX} minutes`;
   setTimeout(() => stop.abort(reason), GATE_MINUTES_MAX * 60_000);
@@ -90,11 +84,9 @@ async function runNightly(names: readonly string[]): Promise<never> {
   const nightly = new NightlyRun({ showsOutput, signal: stop.signal });
   const notRun = new Set(names);
   for (const name of names) {
-    const record = await nightly.runPart(name);
-    // An interrupted part keeps its earlier record.
+    const outcome = await nightly.runPart(name);
     if (stop.signal.aborted) break;
-    if (values.record) writeRecords({ [name]: record });
-    if (record.outcome !== "not run") notRun.delete(name);
+    if (outcome !== "not run") notRun.delete(name);
   }
   if (notRun.size > 0) console.log(`\nParts that were not run: ${[...notRun].join(", ")}`);
   return await finish(nightly.results, notRun.size > 0 ? EXIT_NOT_RUN : 0);

@@ -1,5 +1,5 @@
 /**
- * The comparison of a message search, for the console's highlight.
+ * The comparison of a search, which ignores case.
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
  * The injectable object store: a bucket of named objects, each of which is written atomically.
  * Every read has a size limit, because the bucket is not trusted (rule U1 in
- * docs/internals/bucket-layout.md).
+ * docs/internals/backup.md).
  *
  * @module
  */
@@ -87,7 +87,7 @@ export interface ObjectHead extends ObjectInfo {
 
 /**
  * The range of a read. Every form has a size limit, because the bucket is not trusted (rule U1 in
- * docs/internals/bucket-layout.md).
+ * docs/internals/backup.md).
  *
  * - `start`, `length`: that range, clipped at the end of the object. `length` is at least 1.
  * - `last`: that number of bytes at the end, at least 1.

@@ -1,4 +1,4 @@
-# Builds, tests, signs and publishes a tagged version. See docs/internals/releasing.md.
+# Builds, tests, signs and publishes a tagged version. See docs/internals/development.md.
 name: Release
 
 on:

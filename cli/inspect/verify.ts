@@ -111,7 +111,7 @@ function describe(report: VerifyReport): string {
   if (report.bad.some(({ log }) => log === COLD_LIST_NAME)) {
     lines.push(
       "Both copies of the index of sealed logs are corrupt, so the list above is incomplete. At startup the node " +
-        "will drop the affected logs, or refuse to start. See docs/operating/runbooks/corrupt-data.md.",
+        "will drop the affected logs, or refuse to start. See docs/operating/runbooks/disks.md#corrupt-data.",
     );
   }
   if (report.badIndex !== null) {

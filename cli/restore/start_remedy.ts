@@ -50,7 +50,7 @@ function stepsOf(
       "1. Stop automatic restarts of the node, and restore all that is intact. The old files are kept. Omit --yes to review the loss first:",
       `     ${fromDirectory} --yes`,
       "2. Start the node as before, and restart its clients.",
-      "See docs/operating/runbooks/quorum-lost.md.",
+      "See docs/operating/runbooks/recovery.md#quorum-lost.",
     ];
   }
   const old = resolve(dataDir, oldFilesDirectoryAt(wallMs));
@@ -66,7 +66,7 @@ function stepsOf(
       ...moveAside,
       "2. No command can read these files without a checkpoint. If you have an offline copy of the directory, put it in their place.",
       "3. Start the node as before. Without a copy it is a new, empty cluster with no users: add them before clients can connect.",
-      "See docs/operating/runbooks/quorum-lost.md.",
+      "See docs/operating/runbooks/recovery.md#quorum-lost.",
     ];
   }
   const restore = suggestCommand("walrus restore", [{

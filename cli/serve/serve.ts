@@ -381,7 +381,7 @@ async function runNode(
   const address = formatAddress(node.clientAddress);
   const others = node.clientAddresses.slice(1).map(formatAddress);
   // `performance.now()` counts from process start. Users' tests parse this line: see
-  // docs/guides/integration-tests.md.
+  // docs/guides/frameworks.md.
   logger.log("info", `Ready in ${Math.round(performance.now())} ms`, {
     clients: address,
     raft: formatAddress(node.raftAddress),

@@ -15,10 +15,13 @@ const SEVERITIES = ["error", "warning", "note"];
 const LARGEST_TOPICS = ["Show the largest topics", linkTo(["topics"], { sort: "size" })] as const;
 /** The console page that helps with a problem, by runbook. */
 const REMEDIES: Readonly<Record<string, readonly [label: string, link: string]>> = {
-  "runbooks/disk-almost-full.md": LARGEST_TOPICS,
-  "runbooks/disk-full.md": LARGEST_TOPICS,
-  "runbooks/long-running-transaction.md": ["Show open transactions", linkTo(["transactions"])],
-  "runbooks/queue-blocked.md": ["Show queues", linkTo(["queues"])],
+  "runbooks/disks.md#disk-almost-full": LARGEST_TOPICS,
+  "runbooks/disks.md#disk-full": LARGEST_TOPICS,
+  "runbooks/consumers.md#long-running-transaction": [
+    "Show open transactions",
+    linkTo(["transactions"]),
+  ],
+  "runbooks/queues.md#queue-blocked": ["Show queues", linkTo(["queues"])],
 };
 
 /** Whether a node's volume is almost full. */
@@ -38,7 +41,7 @@ export function allProblems({ nodes, problems }: Cluster): ClusterProblem[] {
     text: `node ${id} has only ${bytesText(disk!.freeBytes)} of free disk space`,
     advice: `Its data files take up to ${bytesText(storedBytes ?? 0)} of the volume. ` +
       "Expand the volume, remove other files, or reduce retention",
-    runbook: "runbooks/disk-almost-full.md",
+    runbook: "runbooks/disks.md#disk-almost-full",
   }));
   return [...problems, ...disks].sort((a, b) =>
     SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity)

@@ -13,7 +13,7 @@ groups:
           description: >-
             The other nodes continue to serve, but a three-node cluster can't tolerate a second failure. Start the node
             and check its log. If it can't be recovered, replace it.
-          runbook_url: docs/operating/runbooks/node-down.md
+          runbook_url: docs/operating/runbooks/nodes.md#node-down
 
       - alert: WalrusNoRaftLeader
         expr: walrus_raft_has_leader == 0
@@ -24,7 +24,7 @@ groups:
           description: >-
             If all nodes report this, the quorum is lost and writes fail: start the nodes that are down. If only this
             node reports it, check its network connection to the other nodes.
-          runbook_url: docs/operating/runbooks/no-raft-leader.md
+          runbook_url: docs/operating/runbooks/nodes.md#no-raft-leader
 
       - alert: WalrusOfflinePartitions
         expr: sum by (job) (walrus_partition_offline) > 0
@@ -35,7 +35,7 @@ groups:
           description: >-
             Too few replicas of these partitions are online. `walrus cli check` lists the partitions and the nodes that
             are down. Start those nodes.
-          runbook_url: docs/operating/runbooks/offline-partitions.md
+          runbook_url: docs/operating/runbooks/nodes.md#offline-partitions
 
       - alert: WalrusStorageFailed
         expr: walrus_storage_failed == 1
@@ -45,7 +45,7 @@ groups:
           description: >-
             A write or fsync failed, so the node rejects writes until it is restarted. Its partitions have failed over.
             Check the disk (dmesg, SMART) before you restart the node.
-          runbook_url: docs/operating/runbooks/storage-failed.md
+          runbook_url: docs/operating/runbooks/disks.md#storage-failed
 
       - alert: WalrusDiskFull
         expr: walrus_disk_full == 1
@@ -55,7 +55,7 @@ groups:
           description: >-
             The node rejects messages, and its replicas may be incomplete. Don't stop any other node. Expand the volume
             or delete old messages. Writes resume without a restart.
-          runbook_url: docs/operating/runbooks/disk-full.md
+          runbook_url: docs/operating/runbooks/disks.md#disk-full
 
       - alert: WalrusDiskAlmostFull
         expr: (walrus_disk_free_bytes + walrus_storage_unused_bytes) / walrus_disk_total_bytes < 0.15
@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} has {{ $value | humanizePercentage }} free disk space"
           description: "Expand the volume, reduce retention, or delete old messages."
-          runbook_url: docs/operating/runbooks/disk-almost-full.md
+          runbook_url: docs/operating/runbooks/disks.md#disk-almost-full
 
       - alert: WalrusUnderReplicatedSegments
         expr: sum by (job) (walrus_partition_under_replicated_segments) > 0
@@ -75,7 +75,7 @@ groups:
           description: >-
             Another disk failure may cause data loss. Restart the node that is down, or add a node. If all nodes are up,
             `walrus cli check` shows why repair fails, or whether the cluster has fewer nodes than expected.
-          runbook_url: docs/operating/runbooks/under-replicated-segments.md
+          runbook_url: docs/operating/runbooks/nodes.md#under-replicated-segments
 
       - alert: WalrusMisplacedReplicas
         expr: max by (job) (sum by (job, instance) (walrus_misplaced_segments)) > 0
@@ -87,7 +87,7 @@ groups:
             An outage of one zone or host may take their partitions offline. The cluster moves the replicas
             automatically. If the count doesn't drop, `walrus cli check` lists the partitions, full disks and failing
             repairs.
-          runbook_url: docs/operating/runbooks/misplaced-replicas.md
+          runbook_url: docs/operating/runbooks/nodes.md#misplaced-replicas
 
       - alert: WalrusPossibleDataLoss
         expr: sum by (job) (walrus_partition_possible_loss_segments) > 0
@@ -98,7 +98,7 @@ groups:
             More disks failed simultaneously than these segments tolerate, or the segments were missing from a restored
             backup. `walrus cli check` lists the topics. Compare them with what the producers sent. This alert resolves
             when the segments are deleted.
-          runbook_url: docs/operating/runbooks/possible-data-loss.md
+          runbook_url: docs/operating/runbooks/disks.md#possible-data-loss
 
       - alert: WalrusLostMessages
         expr: sum by (job) (walrus_damaged_segments) > 0
@@ -109,7 +109,7 @@ groups:
           description: >-
             Consumers stop at the damage. `walrus cli damage list` shows the topics, offsets and times,
             and `walrus cli damage accept` gives them up.
-          runbook_url: docs/operating/runbooks/lost-messages.md
+          runbook_url: docs/operating/runbooks/disks.md#lost-messages
 
       - alert: WalrusCorruptData
         expr: increase(walrus_scrub_corrupt_replicas_total[1d]) + increase(walrus_scrub_corrupt_internal_logs_total[1d]) > 0
@@ -119,7 +119,7 @@ groups:
           description: >-
             Corrupt segments are repaired from another replica. If corruption recurs, replace the disk. If the node's log
             reports that the metadata log is corrupt, replace the node.
-          runbook_url: docs/operating/runbooks/corrupt-data.md
+          runbook_url: docs/operating/runbooks/disks.md#corrupt-data
 
       - alert: WalrusNearLimit
         expr: max by (job, limit) (walrus_limit_usage_ratio) > 0.5
@@ -130,7 +130,7 @@ groups:
           description: >-
             `walrus cli check` shows the node or partition, and the recommended action. For the effect of each limit, see
             docs/operating/sizing.md.
-          runbook_url: docs/operating/runbooks/near-limit.md
+          runbook_url: docs/operating/runbooks/load.md#near-limit
 
       - alert: WalrusBackupLag
         # Use the minimum, because an isolated node reports stale values.
@@ -143,7 +143,7 @@ groups:
         annotations:
           summary: "Backup lag is {{ if $value }}{{ $value | humanizeDuration }}{{ else }}unknown{{ end }}"
           description: "Newer messages exist only on local disks. `walrus cli check` shows the cause."
-          runbook_url: docs/operating/runbooks/backup-lag.md
+          runbook_url: docs/operating/runbooks/backup.md#backup-lag
 
       - alert: WalrusBackupConflict
         expr: max by (job) (walrus_backup_conflict) > 0
@@ -151,7 +151,7 @@ groups:
         annotations:
           summary: "The backup has stopped: a clone of the cluster writes to the same backup prefix"
           description: "Stop the clone. Then run `walrus cli backup new-prefix` on the original cluster."
-          runbook_url: docs/operating/runbooks/backup-conflict.md
+          runbook_url: docs/operating/runbooks/backup.md#backup-conflict
 
       - alert: WalrusRestorePointCorrupt
         # The alert fires for an hour after the repair, because the cause may recur.
@@ -162,7 +162,7 @@ groups:
           description: >-
             The cluster uploads them again, and `walrus cli check` fails until they are verified. Find out what deletes
             or modifies objects in the bucket.
-          runbook_url: docs/operating/runbooks/restore-point-corrupt.md
+          runbook_url: docs/operating/runbooks/backup.md#restore-point-corrupt
 
       - alert: WalrusBackupUnverified
         # A restarted node omits the age until the next verification. The second part looks for one in the history.
@@ -180,7 +180,7 @@ groups:
         annotations:
           summary: "The backup has not been verified for more than 36 hours"
           description: "`walrus cli check` shows the cause. `walrus verify --bucket` verifies the complete backup."
-          runbook_url: docs/operating/runbooks/backup-unverified.md
+          runbook_url: docs/operating/runbooks/backup.md#backup-unverified
 
       - alert: WalrusBackupIncomplete
         expr: >-
@@ -192,7 +192,7 @@ groups:
           description: >-
             The node can't access the bucket, another node uses a different bucket, or some partitions are
             unresponsive. `walrus cli check` shows the cause.
-          runbook_url: docs/operating/runbooks/backup-incomplete.md
+          runbook_url: docs/operating/runbooks/backup.md#backup-incomplete
 
       - alert: WalrusMirrorStopped
         expr: sum by (job, mirror) (walrus_mirror_problems{kind="stopped"}) > 0
@@ -201,7 +201,7 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.mirror }} has stopped copying {{ $value }} partitions"
           description: "`walrus cli mirror status` shows the reason, and the command that continues."
-          runbook_url: docs/operating/runbooks/mirror-stopped.md
+          runbook_url: docs/operating/runbooks/mirrors.md#mirror-stopped
 
       - alert: WalrusMirrorDiverged
         expr: max by (job, mirror) (walrus_mirror_problems{kind="diverged"}) > 0
@@ -209,7 +209,7 @@ groups:
         annotations:
           summary: "The source of mirror {{ $labels.mirror }} has messages that its promoted topics lack"
           description: "A producer may still write to the source. Run `walrus cli mirror status`."
-          runbook_url: docs/operating/runbooks/mirror-diverged.md
+          runbook_url: docs/operating/runbooks/mirrors.md#mirror-diverged
 
       - alert: WalrusMirrorNotFollowing
         expr: >-
@@ -220,7 +220,7 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.mirror }} doesn't follow some topics or groups of its source"
           description: "A failover would lack them. Run `walrus cli mirror status`."
-          runbook_url: docs/operating/runbooks/mirror-not-following.md
+          runbook_url: docs/operating/runbooks/mirrors.md#mirror-not-following
 
       - alert: WalrusMirrorLag
         expr: >-
@@ -231,7 +231,7 @@ groups:
         annotations:
           summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source"
           description: "The source may delete messages before they are copied. Run `walrus cli mirror status`."
-          runbook_url: docs/operating/runbooks/mirror-lag.md
+          runbook_url: docs/operating/runbooks/mirrors.md#mirror-lag
 
       - alert: WalrusBucketObjectsMissing
         expr: max by (job) (walrus_bucket_missing_objects) > 0
@@ -241,7 +241,7 @@ groups:
           description: >-
             Reads of these messages fail, and a restore would be incomplete. `walrus cli check` lists the objects. Check
             the bucket's lifecycle rules before they remove more objects.
-          runbook_url: docs/operating/runbooks/bucket-objects-missing.md
+          runbook_url: docs/operating/runbooks/backup.md#bucket-objects-missing
 
       - alert: WalrusHighProduceLatency
         # A bulk load waits by design, so the first metric excludes it. Its commits take about 250 ms.
@@ -257,7 +257,7 @@ groups:
             node, and `walrus_produce_commit_duration_seconds` its replication. For the latter, compare
             `walrus_storage_group_commit_duration_seconds` across nodes: a high value indicates a slow disk. If all values are
             low, check the network. `walrus_replication_lag_records` identifies lagging followers.
-          runbook_url: docs/operating/runbooks/high-produce-latency.md
+          runbook_url: docs/operating/runbooks/load.md#high-produce-latency
 
       - alert: WalrusConsumerLagGrowing
         # Kafka's console consumer creates a new group for each run, and never deletes it.
@@ -271,7 +271,7 @@ groups:
           description: >-
             The lag has grown for 30 minutes. `walrus cli groups describe {{ $labels.group }}` shows whether the consumers are
             down, too slow, or stuck at one offset.
-          runbook_url: docs/operating/runbooks/consumer-lag-growing.md
+          runbook_url: docs/operating/runbooks/consumers.md#consumer-lag-growing
 
       - alert: WalrusConsumerLagOld
         # A group without members for six hours is abandoned, or runs on a schedule.
@@ -283,7 +283,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}"
           description: "`walrus cli groups describe {{ $labels.group }}` shows whether the consumers are down, too slow, or stuck."
-          runbook_url: docs/operating/runbooks/consumer-lag-old.md
+          runbook_url: docs/operating/runbooks/consumers.md#consumer-lag-old
 
       - alert: WalrusConsumerMissedMessages
         expr: >-
@@ -294,7 +294,7 @@ groups:
           summary: "Messages in {{ $labels.topic }} were deleted before group {{ $labels.group }} consumed them"
           description: >-
             Increase the topic's retention, or speed up the consumers. If the group is no longer used, delete it.
-          runbook_url: docs/operating/runbooks/consumer-missed-messages.md
+          runbook_url: docs/operating/runbooks/consumers.md#consumer-missed-messages
 
       - alert: WalrusLongRunningTransaction
         # Raise the threshold if your transactions run longer, as Flink's do between checkpoints.
@@ -305,7 +305,7 @@ groups:
           description: >-
             It holds back the last stable offset, which blocks read_committed consumers. `walrus cli transactions list` shows
             its producer and the blocked groups. If the producer is down or the transaction is hanging, abort it.
-          runbook_url: docs/operating/runbooks/long-running-transaction.md
+          runbook_url: docs/operating/runbooks/consumers.md#long-running-transaction
 
       - alert: WalrusQueueBacklog
         # The age of a delayed message includes its delay, so alert only on a sustained backlog.
@@ -315,7 +315,7 @@ groups:
         annotations:
           summary: "Messages in {{ $labels.topic }} have waited {{ $value | humanizeDuration }} in queue {{ $labels.queue }}"
           description: "The queue's workers are down, or there are too few. `walrus cli queues list` shows the workers."
-          runbook_url: docs/operating/runbooks/queue-backlog.md
+          runbook_url: docs/operating/runbooks/queues.md#queue-backlog
 
       - alert: WalrusQueueBlocked
         expr: max by (job, topic, queue, reason) (walrus_queue_blocked) > 0
@@ -324,7 +324,7 @@ groups:
         annotations:
           summary: "Queue {{ $labels.queue }} of {{ $labels.topic }} is blocked: {{ $labels.reason }}"
           description: "`walrus cli check` shows the cause."
-          runbook_url: docs/operating/runbooks/queue-blocked.md
+          runbook_url: docs/operating/runbooks/queues.md#queue-blocked
 
       - alert: WalrusDeadLetters
         expr: sum by (job, topic, queue) (walrus_queue_dead_letter_messages) > 0
@@ -333,7 +333,7 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} messages in {{ $labels.topic }} were dead-lettered by queue {{ $labels.queue }}"
           description: "The dead letters' headers contain the reason. Fix the cause, then run `walrus cli queues redrive`. `queues discard` drops them."
-          runbook_url: docs/operating/runbooks/dead-letters.md
+          runbook_url: docs/operating/runbooks/queues.md#dead-letters
 
       - alert: WalrusQueueLostMessages
         expr: increase(walrus_queue_lost_messages_total[1h]) > 0
@@ -341,7 +341,7 @@ groups:
         annotations:
           summary: "Queue messages were deleted before they were acknowledged"
           description: "`walrus cli queues list` shows the affected queues. Increase the topic's retention, or add workers."
-          runbook_url: docs/operating/runbooks/queue-lost-messages.md
+          runbook_url: docs/operating/runbooks/queues.md#queue-lost-messages
 
       - alert: WalrusBackgroundJobFailing
         expr: walrus_background_job_failing == 1
@@ -350,7 +350,7 @@ groups:
         annotations:
           summary: "Background job {{ $labels.name }} on node {{ $labels.instance }} is failing or stalled"
           description: "`walrus cli check` shows the error, its impact, and the recommended action."
-          runbook_url: docs/operating/runbooks/background-job-failing.md
+          runbook_url: docs/operating/runbooks/nodes.md#background-job-failing
 
       - alert: WalrusCoordinatorLimitReached
         expr: >-
@@ -360,7 +360,7 @@ groups:
         annotations:
           summary: "Node {{ $labels.instance }} rejects new groups, members or transactional ids"
           description: "The node's log names the user, the limit and the remedy. Search it for `request at a limit`."
-          runbook_url: docs/operating/runbooks/coordinator-limit-reached.md
+          runbook_url: docs/operating/runbooks/load.md#coordinator-limit-reached
 
       - alert: WalrusInternalErrors
         expr: increase(walrus_request_internal_errors_total[10m]) > 0
@@ -370,7 +370,7 @@ groups:
           description: >-
             The node failed these requests or closed their connections. Other requests are not affected. Its log has
             the stack trace ("bug: a request failed"). Please report the bug.
-          runbook_url: docs/operating/runbooks/internal-errors.md
+          runbook_url: docs/operating/runbooks/nodes.md#internal-errors
 
       - alert: WalrusMemoryPressure
         expr: min_over_time(walrus_memory_pool_waiting_requests[5m]) > 0
@@ -378,7 +378,7 @@ groups:
         annotations:
           summary: "Requests are waiting for the memory pool {{ $labels.pool }} on node {{ $labels.instance }}"
           description: "Requests were waiting at every scrape for five minutes. Increase the node's --memory."
-          runbook_url: docs/operating/runbooks/memory-pressure.md
+          runbook_url: docs/operating/runbooks/load.md#memory-pressure
 
       - alert: WalrusMemoryPoolAlmostFull
         expr: >-
@@ -390,7 +390,7 @@ groups:
           summary: "The memory pool {{ $labels.pool }} is almost full on node {{ $labels.instance }}"
           description: >-
             When it is full, producer state is reloaded from disk. Reuse producers, or increase --memory.
-          runbook_url: docs/operating/runbooks/memory-pool-almost-full.md
+          runbook_url: docs/operating/runbooks/load.md#memory-pool-almost-full
 
       - alert: WalrusMemoryAlmostFull
         # The minimum excludes garbage that has not been collected yet.
@@ -402,7 +402,7 @@ groups:
           description: >-
             Above 78%, large requests wait for garbage collection. Increase --memory. For the memory requirements of
             partitions and stored data, see docs/operating/sizing.md.
-          runbook_url: docs/operating/runbooks/memory-almost-full.md
+          runbook_url: docs/operating/runbooks/load.md#memory-almost-full
 
       - alert: WalrusHighCpuUsage
         # The metric includes all threads, so the alert fires before the main thread is saturated.
@@ -414,7 +414,7 @@ groups:
           description: >-
             One thread serves all clients of a node, so more cores don't help. Add nodes, which may share a host, or
             produce larger batches.
-          runbook_url: docs/operating/runbooks/high-cpu-usage.md
+          runbook_url: docs/operating/runbooks/load.md#high-cpu-usage
 
       - alert: WalrusAuthenticationFailures
         expr: increase(walrus_authentication_failures_total[10m]) > 20
@@ -424,7 +424,7 @@ groups:
           description: >-
             This is a brute-force attempt, or a client with an outdated password. The node's log has the client host
             ("authentication failed").
-          runbook_url: docs/operating/runbooks/authentication-failures.md
+          runbook_url: docs/operating/runbooks/nodes.md#authentication-failures
 
       - alert: WalrusCertificateExpiring
         expr: walrus_tls_certificate_expiry_timestamp_seconds - time() < 21 * 86400
@@ -432,4 +432,4 @@ groups:
         annotations:
           summary: "The certificate of node {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "TLS connections fail after it expires. Renew the certificate, or the CA in its chain that expires first."
-          runbook_url: docs/operating/runbooks/certificate-expiring.md
+          runbook_url: docs/operating/runbooks/nodes.md#certificate-expiring

@@ -5,7 +5,7 @@
  * quota. List a call as {@link FREE} if it stores nothing, or only the messages in its request.
  *
  * Throttling must never make a consumer lose its partitions or leases (rule L3 in
- * docs/internals/quotas.md).
+ * docs/internals/memory.md).
  *
  * @module
  */
@@ -77,7 +77,7 @@ function free<const Name extends string>(...names: Name[]): Record<Name, typeof 
 /**
  * Returns the quota cost of one chunk of an offset commit. Chunks after the first are delayed but
  * never rejected. Otherwise the client would retry the entire commit, and never get to its end
- * (rule L3 in docs/internals/quotas.md). The delays don't end the member's session, because each
+ * (rule L3 in docs/internals/memory.md). The delays don't end the member's session, because each
  * chunk renews it.
  */
 function costOfCommit(offsets: readonly OffsetToCommit[]): CallCost {

@@ -254,8 +254,8 @@ async function batchesOf(
 }
 
 /**
- * @throws {InvalidMessageError} if a queue control header is invalid. `index` is the message's index in the
- * request.
+ * @throws {InvalidMessageError} if a queue control header is invalid. `index` is the message's
+ * index in the request.
  */
 export function validateHeaders(
   headers: Message["headers"],

@@ -35,7 +35,7 @@ export async function startNodeRemoval(
       `cannot remove node ${id} without a majority of the ${voters.length} voters; ` +
         `unreachable: ${missing.join(", ")}. Restart them. If their disks are permanently lost, ` +
         `create a new cluster from a remaining node with walrus restore --from-dir ` +
-        `(see docs/operating/runbooks/quorum-lost.md)`,
+        `(see docs/operating/runbooks/recovery.md#quorum-lost)`,
     );
   }
 }

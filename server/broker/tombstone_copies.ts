@@ -1,9 +1,9 @@
 /**
- * Copies a tombstone to every partition that contains its key (docs/internals/key-lookups.md).
+ * Copies a tombstone to every partition that contains its key (docs/internals/compaction.md).
  *
  * A key can be in several partitions if partitions were added or clients use different
- * partitioners. Compaction works per partition. A single tombstone would only hide the other values,
- * and never erase them.
+ * partitioners. Compaction works per partition. A single tombstone would only hide the other
+ * values, and never erase them.
  *
  * @module
  */

@@ -44,7 +44,7 @@ const ERROR_LENGTH_MAX = 500;
 export interface JobDefinition {
   /**
    * Name in kebab-case. It is a Prometheus label, and needs a row in
-   * docs/operating/background-jobs.md.
+   * docs/operating/monitoring.md#background-jobs.
    */
   readonly name: string;
   /**

@@ -1,6 +1,6 @@
 /**
  * Measures a node's work for its clients, as evidence of its health
- * (docs/internals/impaired-nodes.md).
+ * (docs/internals/failover.md).
  *
  * @module
  */

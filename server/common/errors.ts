@@ -323,4 +323,4 @@ function rowOf(error: unknown): typeof ERRORS[number] {
 
 /** Ends each message that a lost quorum can cause. */
 export const LOST_QUORUM_ADVICE =
-  "If a majority of the nodes is permanently lost, see docs/operating/runbooks/quorum-lost.md";
+  "If a majority of the nodes is permanently lost, see docs/operating/runbooks/recovery.md#quorum-lost";

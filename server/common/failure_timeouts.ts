@@ -1,6 +1,6 @@
 /**
  * The timeouts that decide when a node, a connection or a disk has failed
- * (docs/internals/failure-detection.md). All are multiples of the setting `failure.timeout.ms`, so
+ * (docs/internals/failover.md). All are multiples of the setting `failure.timeout.ms`, so
  * they keep their order.
  *
  * While disks honor fsync, safety never depends on them. They only decide when a failover starts.

@@ -1,5 +1,5 @@
 /**
- * The one number that a release raises to change a format. See docs/internals/upgrades.md.
+ * The one number that a release raises to change a format. See docs/internals/metadata.md.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * The order in which nodes are chosen for work. `Liveness.rankOf` assigns the ranks, and
- * docs/internals/impaired-nodes.md lists their effects.
+ * docs/internals/failover.md lists their effects.
  *
  * @module
  */

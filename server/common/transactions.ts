@@ -147,7 +147,7 @@ export const UNKNOWN_TRANSACTION: TransactionNumber = 0n;
 
 /**
  * A producer id that no client has. Salvage, which rebuilds a damaged segment from its readable
- * parts, uses it in two ways (docs/internals/salvage.md):
+ * parts, uses it in two ways (docs/internals/placement.md):
  *
  * - Lost messages are replaced by a *gap*: offsets without messages. If a gap ends the segment, its
  *   last offset is an abort marker with this id. A Kafka consumer advances only by the batches that

@@ -29,7 +29,7 @@ const HASH = new RegExp(`^[0-9a-f]{${HASH_CHARS}}$`);
 /**
  * Returns the name of the queue's default dead-letter topic, `dlq.<topic>.<queue>`.
  *
- * ⛔ Two queues must never get the same name (rule O3 in docs/internals/queue-rules.md). So a hash
+ * ⛔ Two queues must never get the same name (rule O3 in docs/internals/queues.md). So a hash
  * of the topic and queue names is appended if the queue name contains a dot or an invalid
  * character, resembles a hash, or makes the result too long.
  */

@@ -1,6 +1,6 @@
 /**
  * Keeps metadata small when a partition has many segments that are only in the bucket
- * (docs/internals/tiered-storage.md, which has the rules F1 to F4). No I/O.
+ * (docs/internals/backup.md, which has the rules F1 to F4). No I/O.
  *
  * A *fold* replaces adjacent offloaded segments with one entry in `PartitionInfo.segments`, called
  * a *folded range*. A *segment manifest* in the bucket lists the segments. The range has the fields
@@ -63,7 +63,7 @@ export function neededUnfolded(partition: PartitionInfo): (segment: SegmentInfo)
   if (isCompacted(topic) || localRetentionOf(topic) === null) return () => true;
   if (!segments.some(({ stateBytes }) => stateBytes !== undefined)) return () => false;
   // Rewriting a segment with obsolete queue state also rewrites the segments where its aborted
-  // transactions start (rule QS3 in docs/internals/queue-rules.md).
+  // transactions start (rule QS3 in docs/internals/queues.md).
   const abortedFrom = new Map(aborted.map((each) => [each.segment, each.abortedFrom]));
   const needed = new Set<SegmentInfo>();
   let neededFrom = Infinity;
@@ -88,7 +88,7 @@ export function foldableIn(
     isOffloaded(segment) && segment.stored === prefix && !isNeeded(segment) &&
     // Segments with producer state, queue state, or an index of delayed messages that is in use
     // keep their own entries in metadata. A new leader must find them without reading from the
-    // bucket (rule F4 in docs/internals/tiered-storage.md).
+    // bucket (rule F4 in docs/internals/backup.md).
     !isPinned(partition, segment) && lastNumberOf(segment) < (listsFrom ?? Infinity) &&
     // Two more kinds of segments keep their own entries in metadata. One is marked with possible
     // data loss, for which the merged entry has no flag. The other has an unknown seal time, which
@@ -199,7 +199,7 @@ export function replaceEntries(
 /**
  * Whether garbage collection may delete a *segment manifest*, a bucket object that lists offloaded
  * segments. ⛔ It may only if metadata doesn't reference the manifest now, and never will (rule F3
- * in docs/internals/tiered-storage.md). A manifest is uploaded before the `foldSegments` command
+ * in docs/internals/backup.md). A manifest is uploaded before the `foldSegments` command
  * that references it. So it stays while that command may still be committed: while its sequence
  * number is above the partition's `foldCount`.
  */

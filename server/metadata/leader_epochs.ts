@@ -5,7 +5,8 @@
  * mirror that copies a topic again uses a number just below that: see `mirror_recopy.ts`.)
  *
  * A rollover or a failover doesn't change the epoch. Neither revokes a message that a consumer has
- * read, and clients handle each new epoch as a possible truncation (docs/internals/partitions.md).
+ * read, and clients handle each new epoch as a possible truncation
+ * (docs/internals/architecture.md).
  *
  * @module
  */

@@ -144,7 +144,7 @@ export class QueueTable {
   /**
    * Returns the reason why a worker's request for messages can't create this queue automatically.
    * Returns `null` if it can, or if the queue exists. A deleted queue isn't re-created this way
-   * (rule O4 in docs/internals/queue-rules.md). Otherwise a worker that is still running would
+   * (rule O4 in docs/internals/queues.md). Otherwise a worker that is still running would
    * receive all acknowledged messages again.
    */
   rejectionOf(

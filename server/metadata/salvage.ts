@@ -1,5 +1,5 @@
 /**
- * The metadata of salvaged segments (docs/internals/salvage.md). No I/O.
+ * The metadata of salvaged segments (docs/internals/placement.md). No I/O.
  *
  * @module
  */

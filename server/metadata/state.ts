@@ -635,7 +635,7 @@ export class MetadataState {
    * Whether a log is obsolete: deleted by retention, dropped as empty, replaced by compaction, or
    * deleted with its topic. Once true, the result stays true, because segment numbers are not
    * reused. False for future segments. ⛔ Also false for every number in a folded range, which is
-   * one metadata entry for many offloaded segments (rule F2 in docs/internals/tiered-storage.md).
+   * one metadata entry for many offloaded segments (rule F2 in docs/internals/backup.md).
    * Only its manifest in the bucket says which of them exist.
    */
   isGone(

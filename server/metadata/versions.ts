@@ -2,7 +2,7 @@
  * Metadata versions, as Kafka's `metadata.version` (KIP-778). One number decides which formats a
  * cluster writes: in Raft, on disk, in the bucket and between nodes. An operator raises it by
  * finalizing an upgrade. Until then, the last release can read everything. See
- * docs/internals/upgrades.md for rules UP1 to UP5.
+ * docs/internals/metadata.md for rules UP1 to UP5.
  *
  * @module
  */

@@ -9,7 +9,7 @@
  * A user over quota is throttled before its next request. Responses are never delayed. Kafka
  * clients receive the throttle time in the response (KIP-219) and back off. Other clients see
  * higher latency and TCP backpressure. Heartbeats, acknowledgements and logins are exempt, so that
- * consumers keep their partitions and leases (rule L3 in docs/internals/quotas.md).
+ * consumers keep their partitions and leases (rule L3 in docs/internals/memory.md).
  *
  * @module
  */

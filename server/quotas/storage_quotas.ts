@@ -1,6 +1,6 @@
 /**
  * Charges the internal state that a request writes, such as committed offsets, to the quota of the
- * requesting user (docs/internals/quotas.md).
+ * requesting user (docs/internals/memory.md).
  *
  * The node that stores the bytes charges them and notifies the other nodes. So all nodes have about
  * the same balance for a user, and each throttles the user's calls while that balance is negative.

@@ -58,7 +58,7 @@ const RECORD_BYTES_MIN = 7;
 /**
  * A reserved producer epoch that marks the batches that the server writes for queues: dead letters,
  * and messages that are returned from a dead-letter topic (redriven). ⛔ Clients must not use it
- * (rule O2 in docs/internals/queue-rules.md). Queues trust such batches, and deliver a redriven
+ * (rule O2 in docs/internals/queues.md). Queues trust such batches, and deliver a redriven
  * message only in the queue that it is for. A producer could otherwise hide a message from queues,
  * or make a real dead letter look like a duplicate.
  */
@@ -408,7 +408,7 @@ export function setMaxTimestamp(batch: Uint8Array, timestampMs: number, crc32c: 
 /**
  * Clears the producer fields and the transactional flag of a batch. The caller must recompute the
  * checksum. The producer epoch {@link SERVER_EPOCH} is retained, because it marks the batches that
- * the server wrote for a queue (rule O2 in docs/internals/queue-rules.md). Without it, a message
+ * the server wrote for a queue (rule O2 in docs/internals/queues.md). Without it, a message
  * that was sent back from a dead-letter topic to one queue would be delivered in all queues of its
  * topic.
  */

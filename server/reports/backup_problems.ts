@@ -63,7 +63,7 @@ export function backupProblems(statuses: readonly BucketStatus[]): ClusterProble
       {
         severity: "note",
         text: `bucket configuration: ${warning}`,
-        advice: "See docs/operating/buckets.md",
+        advice: "See docs/operating/backup.md#configure-a-bucket",
       }
     ));
     return [
@@ -125,7 +125,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       severity: "error",
       text: `the backup has stopped: ${error}`,
       advice: "On the original cluster, run: walrus cli backup new-prefix. " +
-        `Start clones of its hosts without --bucket. See ${RUNBOOKS}/backup-conflict.md`,
+        `Start clones of its hosts without --bucket. See ${RUNBOOKS}/backup.md#backup-conflict`,
     });
   } else if (!report.isLagKnown) {
     problems.push({
@@ -134,13 +134,13 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       text: `the backup lag is unknown since the restart${error === null ? "" : `: ${error}`}`,
       advice: error === null
         ? "Wait for the next backup cycle: walrus cli check --within 600s"
-        : `See ${RUNBOOKS}/backup-lag.md`,
+        : `See ${RUNBOOKS}/backup.md#backup-lag`,
     });
   } else if (report.backupLagMs > report.lagThresholdMs) {
     problems.push({
       severity: "warning",
       text: `the backup is ${progressText(report)}${error === null ? "" : `: ${error}`}`,
-      advice: `Newer messages exist only on the nodes' disks. See ${RUNBOOKS}/backup-lag.md`,
+      advice: `Newer messages exist only on the nodes' disks. See ${RUNBOOKS}/backup.md#backup-lag`,
     });
   } else if (report.restorePointMs === null) {
     problems.push({
@@ -155,14 +155,14 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
       text: `the latest restore point is corrupt: ${damage}`,
       advice:
         "The cluster repairs it from local replicas. Find out what deletes or modifies objects in the bucket. " +
-        `See ${RUNBOOKS}/restore-point-corrupt.md`,
+        `See ${RUNBOOKS}/backup.md#restore-point-corrupt`,
     });
   } else if (report.unverifiedMs > UNVERIFIED_MS_MAX && problems.length + missing.length === 0) {
     problems.push({
       severity: "warning",
       text: `the backup has not been verified for ${spanText(report.unverifiedMs)}`,
       advice: "Verify it now: " + suggestCommand("walrus verify", [{ "--bucket": report.url }]) +
-        `. See ${RUNBOOKS}/backup-unverified.md`,
+        `. See ${RUNBOOKS}/backup.md#backup-unverified`,
     });
   }
   if (missing.length > 0) {
@@ -172,7 +172,7 @@ function progressProblems(report: BucketReport | null): ClusterProblem[] {
     const hasManifest = missing.some((name) => name.includes("/manifests/"));
     const manifestAdvice = hasManifest ? MANIFEST_ADVICE : "";
     const advice =
-      `Restore them from earlier object versions or from the archive tier. ${manifestAdvice}See ${RUNBOOKS}/bucket-objects-missing.md`;
+      `Restore them from earlier object versions or from the archive tier. ${manifestAdvice}See ${RUNBOOKS}/backup.md#bucket-objects-missing`;
     problems.push({ severity: "error", text, advice });
   }
   if (silent.length > 0) {

@@ -55,7 +55,7 @@ export interface ClusterView extends
 export function problemsOf(view: ClusterView): ClusterProblem[] {
   const { queriedNode, statuses, nodes, unhealthy } = view;
   const failure = storageFailureOf(queriedNode);
-  if (failure !== null) return withRunbook("runbooks/storage-failed.md", [failure]);
+  if (failure !== null) return withRunbook("runbooks/disks.md#storage-failed", [failure]);
   const others = statuses.filter(({ id }) => id !== queriedNode.id);
   const all = [queriedNode, ...others];
   // Without a Raft leader, no node catches up and most background jobs fail. Omit these effects,
@@ -64,42 +64,42 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
   // effects would be omitted although no cause is reported, and `check` would pass.
   const showsEffects = hasRaftLeader(nodes);
   const sources: [runbook: string, problems: ClusterProblem[]][] = [
-    ["runbooks/disk-full.md", diskProblems([queriedNode])],
-    ["runbooks/node-down.md", nodeProblems(nodes, queriedNode.id)],
-    ["runbooks/node-down.md", impairmentProblems(view)],
-    ["runbooks/node-down.md", shutdownProblems(all)],
-    ["runbooks/node-down.md", showsEffects ? missingStatusProblems(view) : []],
-    ["runbooks/disk-full.md", diskProblems(others)],
-    ["runbooks/lost-messages.md", damageProblems(all)],
-    ["runbooks/corrupt-data.md", readErrorProblems(all)],
-    ["runbooks/under-replicated-segments.md", replicaProblems(view)],
-    ["runbooks/mirror-lag.md", mirrorProblems(all)],
+    ["runbooks/disks.md#disk-full", diskProblems([queriedNode])],
+    ["runbooks/nodes.md#node-down", nodeProblems(nodes, queriedNode.id)],
+    ["runbooks/nodes.md#node-down", impairmentProblems(view)],
+    ["runbooks/nodes.md#node-down", shutdownProblems(all)],
+    ["runbooks/nodes.md#node-down", showsEffects ? missingStatusProblems(view) : []],
+    ["runbooks/disks.md#disk-full", diskProblems(others)],
+    ["runbooks/disks.md#lost-messages", damageProblems(all)],
+    ["runbooks/disks.md#corrupt-data", readErrorProblems(all)],
+    ["runbooks/nodes.md#under-replicated-segments", replicaProblems(view)],
+    ["runbooks/mirrors.md#mirror-lag", mirrorProblems(all)],
     ["upgrade.md#catching-up", showsEffects ? catchUpProblems(queriedNode, others) : []],
     [
-      "runbooks/misplaced-replicas.md",
+      "runbooks/nodes.md#misplaced-replicas",
       misplacementProblems(view.misplaced.zone, "spread over too few zones"),
     ],
     [
-      "runbooks/misplaced-replicas.md",
+      "runbooks/nodes.md#misplaced-replicas",
       misplacementProblems(view.misplaced.machine, "spread over too few hosts"),
     ],
-    ["runbooks/misplaced-replicas.md", zoneToleranceProblems(view.zoneDependent)],
-    ["runbooks/offline-partitions.md", partitionProblems(unhealthy)],
-    ["runbooks/backup-lag.md", backupProblems(all)],
-    ["runbooks/background-job-failing.md", showsEffects ? all.flatMap(jobProblems) : []],
+    ["runbooks/nodes.md#misplaced-replicas", zoneToleranceProblems(view.zoneDependent)],
+    ["runbooks/nodes.md#offline-partitions", partitionProblems(unhealthy)],
+    ["runbooks/backup.md#backup-lag", backupProblems(all)],
+    ["runbooks/nodes.md#background-job-failing", showsEffects ? all.flatMap(jobProblems) : []],
     ["backup.md", queriedNode.bucket ? exclusionProblems(view.notBackedUp) : []],
-    ["runbooks/possible-data-loss.md", lossProblems(unhealthy)],
+    ["runbooks/disks.md#possible-data-loss", lossProblems(unhealthy)],
     ["retention.md", view.settingConflicts.map(settingProblem)],
-    ["runbooks/near-limit.md", limitProblems(all)],
-    ["runbooks/node-down.md", all.flatMap(yieldProblems)],
+    ["runbooks/load.md#near-limit", limitProblems(all)],
+    ["runbooks/nodes.md#node-down", all.flatMap(yieldProblems)],
     ["sizing.md", all.flatMap(saturationProblems)],
-    ["scaling.md", all.flatMap(rebalanceProblems)],
-    ["compaction.md", all.flatMap(compactionProblems)],
-    ["tiered-storage.md", all.flatMap(tieredStorageProblems)],
-    ["runbooks/queue-blocked.md", all.flatMap(queueProblems)],
-    ["runbooks/certificate-expiring.md", all.flatMap(certificateProblems)],
+    ["upgrade.md#add-a-node", all.flatMap(rebalanceProblems)],
+    ["retention.md#compaction", all.flatMap(compactionProblems)],
+    ["backup.md#tiered-storage", all.flatMap(tieredStorageProblems)],
+    ["runbooks/queues.md#queue-blocked", all.flatMap(queueProblems)],
+    ["runbooks/nodes.md#certificate-expiring", all.flatMap(certificateProblems)],
     ["authorization.md", accessProblems(queriedNode.access)],
-    ["tokens.md", loginProblems(queriedNode.access)],
+    ["logins.md", loginProblems(queriedNode.access)],
     ["upgrade.md", upgradeProblems(view)],
   ];
   return sources.flatMap((source) => withRunbook(...source));
@@ -210,7 +210,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       severity: "error",
       text: `node ${queriedId} has no Raft leader: ` +
         `it is isolated, or no majority of the nodes is running`,
-      runbook: "runbooks/no-raft-leader.md",
+      runbook: "runbooks/nodes.md#no-raft-leader",
       advice:
         `Start the nodes that are down, and check the network between them. ${LOST_QUORUM_ADVICE}`,
     });
@@ -236,7 +236,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
         severity: "warning",
         text:
           `node ${id} is ${state}: it still leads ${leaderCount} partitions and has ${replicaCount} replicas`,
-        runbook: "scaling.md",
+        runbook: "upgrade.md#add-a-node",
         advice:
           "Wait while they move to other nodes. The node leaves the cluster when it is empty" +
           (isLive || isDeclaredLost
@@ -249,7 +249,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       problems.push({
         severity: "warning",
         text: `node ${id} is still catching up with the metadata log`,
-        runbook: "scaling.md",
+        runbook: "upgrade.md#add-a-node",
         advice: "Wait until it is a voter before you stop another node",
       });
     }
@@ -432,7 +432,7 @@ export function singleReplicaProblems(
     text: isAlone
       ? "the cluster has one node, so each message has only one copy"
       : `${partitionsText(unreplicated)}: each message has only one copy`,
-    runbook: isAlone ? "scaling.md" : "scaling.md#change-the-replication-factor",
+    runbook: isAlone ? "upgrade.md#add-a-node" : "upgrade.md#change-the-replication-factor",
     advice: "If a disk fails, only a backup can recover its messages. " +
       (isAlone ? "To replicate them, add nodes" : "To replicate them, run: " +
         suggestCommand("walrus cli topics replication", ["TOPIC", Math.min(3, nodeCount)])),
@@ -501,7 +501,11 @@ export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
     ({ isFull, problem, queue, topic }): ClusterProblem[] => {
       if (problem !== null) {
         const text = `${topic}: queue ${queue}: ${problem}`;
-        return [{ severity: "note", text, advice: "See docs/operating/runbooks/queue-blocked.md" }];
+        return [{
+          severity: "note",
+          text,
+          advice: "See docs/operating/runbooks/queues.md#queue-blocked",
+        }];
       }
       const text =
         `${topic}: queue ${queue} has too many delayed messages, so delivery of newer messages is paused`;

@@ -43,7 +43,7 @@ Deno.test("nodeProblems() finds nodes that are down, being removed, or still joi
   ], 1).map(({ advice, text }) => `${text}. ${advice}`);
   strictEqual(problems.length, 4);
   match(problems[0]!, /node 1 has no Raft leader/);
-  match(problems[1]!, /node 1 can't reach node 2.*the log of node 1 .*quorum-lost\.md/);
+  match(problems[1]!, /node 1 can't reach node 2.*the log of node 1 .*recovery\.md#quorum-lost/);
   const [down] = nodeProblems([node(1, { raftRole: "leader" }), node(2, { isLive: false })], 1);
   match(down!.advice, /walrus cli nodes remove 2$/);
   match(problems[2]!, /node 3 is being removed.*has 2 replicas/);

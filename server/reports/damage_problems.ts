@@ -1,5 +1,5 @@
 /**
- * Reports the segments that have no complete copy (docs/internals/salvage.md).
+ * Reports the segments that have no complete copy (docs/internals/placement.md).
  *
  * @module
  */
@@ -56,7 +56,7 @@ function problemOf(damage: ReportedDamage): ClusterProblem {
       severity: "error",
       text:
         `${place} was sealed without the acknowledged ${loss}, which node ${damage.node} has kept`,
-      runbook: "runbooks/possible-data-loss.md",
+      runbook: "runbooks/disks.md#possible-data-loss",
       advice:
         `To read them, stop node ${damage.node} and run: ${damage.dumpCommand}. Then start it, and run: walrus cli damage accept`,
     };

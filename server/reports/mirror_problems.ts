@@ -50,7 +50,7 @@ export function mirrorProblems(
           ? "warning"
           : "note";
         const page = kind === "stopped" || kind === "diverged" ? kind : "lag";
-        const runbook = `runbooks/mirror-${page}.md`;
+        const runbook = `runbooks/mirrors.md#mirror-${page}`;
         return { severity, text: `mirror ${name}: ${text}`, advice, runbook };
       },
     );

@@ -130,6 +130,6 @@ export function certificateProblems(
     severity: leftMs > 0 ? "note" : "error",
     text: `the TLS certificate of node ${id} ${state}`,
     advice:
-      "Renew it, or the CA in its chain that expires first. See docs/operating/runbooks/certificate-expiring.md",
+      "Renew it, or the CA in its chain that expires first. See docs/operating/runbooks/nodes.md#certificate-expiring",
   }];
 }

@@ -1,6 +1,6 @@
 /**
  * The control connection to a peer, which carries Raft messages
- * (docs/internals/failure-detection.md).
+ * (docs/internals/failover.md).
  *
  * On the main connection, a heartbeat waits behind the records in the socket buffers. A busy node
  * can need longer than an election timeout to read them. Priority in the send queue doesn't help,

@@ -1,6 +1,6 @@
 /**
  * Moves the metadata (the *image*) of sealed logs from the checkpoint to the cold list, a separate
- * index on disk (docs/internals/cold-logs.md). A log is *cold* if its image is in that list, and
+ * index on disk (docs/internals/storage.md). A log is *cold* if its image is in that list, and
  * *warm* otherwise.
  *
  * The list has one *cold record* per log. A checkpoint has one bit per record, which says whether

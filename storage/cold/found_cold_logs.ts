@@ -4,7 +4,7 @@
  * each log's list of extents is dropped, and only the space that they occupy is recorded.
  *
  * ⛔ Recovery drops a log whose record is corrupt in both copies of the list only after it has read
- * both completely (rule CL3 in docs/internals/cold-logs.md).
+ * both completely (rule CL3 in docs/internals/storage.md).
  *
  * @module
  */
@@ -74,7 +74,7 @@ export class FoundColdLogs {
    * Throws unless recovery can continue with what it read from the cold list, the on-disk index of
    * sealed logs. At least one of its two copies must exist. Up to {@link DROPPED_LOGS_MAX} logs
    * with unreadable records may be dropped. ⛔ Their space is then reused, so that is allowed only
-   * if both copies were read completely (rule CL3 in docs/internals/cold-logs.md).
+   * if both copies were read completely (rule CL3 in docs/internals/storage.md).
    *
    * @throws {MissingFileError | CorruptColdListError}
    */

@@ -1,7 +1,7 @@
 /**
  * An LRU cache of the extents of cold logs, bounded by `coldExtentsMax`. A cold log is a sealed log
  * whose extent list is stored on disk, and is loaded only when it is needed
- * (docs/internals/cold-logs.md).
+ * (docs/internals/storage.md).
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * Finds the disk space of deleted logs whose records in the cold list, the on-disk index of sealed
- * logs, are unreadable (docs/internals/cold-logs.md). Only a log's record says where its extents
+ * logs, are unreadable (docs/internals/storage.md). Only a log's record says where its extents
  * are. But the store knows which space belongs to the listed logs as a whole. Subtracting the
  * extents of all readable records leaves the lost space.
  *

@@ -47,7 +47,7 @@ export function preserveDirectoryAdvice(
     `If other nodes have replicas, remove this node (${remove}) and start it with a new directory and ` +
     "--join to replicate the data again. If no quorum is left, restore a backup, or " +
     (isRestorable ? "run walrus restore --from-dir <path>" : "use another node's directory") +
-    ": see docs/operating/runbooks/quorum-lost.md.";
+    ": see docs/operating/runbooks/recovery.md#quorum-lost.";
 }
 
 /** Returns the error with which a failed store rejects all later appends. */

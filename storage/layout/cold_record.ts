@@ -1,6 +1,6 @@
 /**
  * The cold list holds the images of sealed logs, so that checkpoints can reference them instead of
- * repeating them (docs/internals/cold-logs.md).
+ * repeating them (docs/internals/storage.md).
  *
  * The list is an append-only sequence of records, mirrored in two files such as `cold-00000001-a`
  * and `cold-00000001-b`. The number is the list's generation. Each checkpoint specifies which

@@ -3,7 +3,7 @@
  *
  * A sealed log is *cold* if its metadata is in a separate index on disk, and not in the checkpoint.
  * That index doesn't know of newly found corruption, so a read that finds some makes the log *warm*
- * again (rule CL4 in docs/internals/cold-logs.md).
+ * again (rule CL4 in docs/internals/storage.md).
  *
  * @module
  */

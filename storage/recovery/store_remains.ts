@@ -1,5 +1,5 @@
 /**
- * Reads what is left of a store, even if it refuses to open (docs/internals/directory-restore.md).
+ * Reads what is left of a store, even if it refuses to open (docs/internals/restore.md).
  * Writes nothing.
  *
  * @module

@@ -1,6 +1,6 @@
 /**
  * Erases deleted data from the data files, and returns free space to the file system
- * (docs/internals/erasure.md).
+ * (docs/internals/storage.md).
  *
  * Freed space is reused without erasure, so writes never wait for the eraser. Each file tracks its
  * *stale* ranges, which were freed but not yet erased. A pass erases them regardless of their

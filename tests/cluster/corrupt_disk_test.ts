@@ -267,8 +267,10 @@ Deno.test("The runbook for lost messages gives up one message that is corrupt on
       // Without a terminal or --yes, it only shows the loss. The runbook then lists it again.
       assert.match(await run("walrus cli damage accept"), /^1 bits.* has lost offset 7 /);
 
-      const runbook = new URL("../../docs/operating/runbooks/lost-messages.md", import.meta.url);
-      for (const { kind, text } of blocksOf(await Deno.readTextFile(runbook))) {
+      const runbook = new URL("../../docs/operating/runbooks/disks.md", import.meta.url);
+      const section = (await Deno.readTextFile(runbook)).split("\n## ")
+        .find((text) => text.startsWith("Lost messages"))!;
+      for (const { kind, text } of blocksOf(section)) {
         if (kind === "run") {
           assert.match(
             await run(text),

@@ -1,5 +1,5 @@
 // Uses each secret in a copy of a data directory, before and after the steps of
-// docs/operating/secrets.md.
+// docs/operating/security.md.
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";

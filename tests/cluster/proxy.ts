@@ -7,7 +7,7 @@
 import { makeCertificates } from "./certificates.ts";
 import { until } from "./load.ts";
 
-const CONSOLE_PAGE = new URL("../../docs/operating/console.md", import.meta.url);
+const CONSOLE_PAGE = new URL("../../docs/operating/networking.md", import.meta.url);
 
 /** The proxies that tests use. */
 export type ProxyProgram = "nginx" | "haproxy";

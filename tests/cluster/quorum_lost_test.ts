@@ -3,7 +3,7 @@ import { startCommand } from "./command.ts";
 import { killAll, READY_TIMEOUT_MS, requestOnce, withCluster } from "./mod.ts";
 import { pause } from "./load.ts";
 
-const RUNBOOK = new URL("../../docs/operating/runbooks/quorum-lost.md", import.meta.url);
+const RUNBOOK = new URL("../../docs/operating/runbooks/recovery.md", import.meta.url);
 
 Deno.test("The runbook for a lost quorum makes three nodes from the surviving disks", () =>
   withCluster({}, async ({ nodes, restart }) => {

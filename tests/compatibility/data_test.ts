@@ -14,7 +14,7 @@ import { frozenClusters, frozenVersions, readFrozen, requireCompatible } from ".
 
 const advice =
   'Every build must read the data of every release. Keep the old decoder: see "Change a format" in ' +
-  "docs/internals/upgrades.md.";
+  "docs/internals/metadata.md.";
 
 /** Checks the contents. The cluster must then take writes, a Raft snapshot and a restart. */
 async function checkOpened(frozen: FrozenCluster): Promise<string[]> {

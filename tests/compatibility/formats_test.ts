@@ -11,7 +11,7 @@ import { frozenVersions, readFrozen, requireCompatible } from "./releases.ts";
 
 const advice =
   "Older nodes and rollbacks need the old format. Undo the change, or use it only at a new metadata " +
-  'version: see "Change a format" in docs/internals/upgrades.md. If you only renamed or moved a binary codec or ' +
+  'version: see "Change a format" in docs/internals/metadata.md. If you only renamed or moved a binary codec or ' +
   "one of its fields, add it to RENAMED in tests/compatibility/differences.ts.";
 
 /** The codecs of earlier releases that served only an RPC that is gone. Nothing stores those. */

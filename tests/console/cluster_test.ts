@@ -84,7 +84,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await follow(page, /^Node 3 has only \d+ MB of free disk space/);
     await assertUsable(page, "disk");
     await problem(page, /free disk space/).getByRole("link", { name: "Runbook" }).click();
-    await page.getByRole("heading", { name: "WalrusDiskAlmostFull" }).waitFor();
+    await page.getByRole("heading", { name: "Disk almost full" }).waitFor();
     await assertUsable(page, "runbook");
     await page.goBack();
     await follow(page, "Show the largest topics");

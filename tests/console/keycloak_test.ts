@@ -1,5 +1,5 @@
 /**
- * Follows "Let people sign on" in docs/guides/keycloak.md, with a real Keycloak and browser.
+ * Follows "Let people sign on" in docs/operating/logins.md, with a real Keycloak and browser.
  */
 
 import assert from "node:assert/strict";
@@ -45,7 +45,7 @@ async function startKeycloak(
   ], (words) => words.includes("Listening") && started.resolve());
   cleanup.defer(() => keycloak.kill("SIGKILL"));
   await Promise.race([started.promise, keycloak.ended]);
-  const guide = await Deno.readTextFile(`${ROOT}/docs/guides/keycloak.md`);
+  const guide = await Deno.readTextFile(`${ROOT}/docs/operating/logins.md`);
   const script = [
     `kcadm.sh() { KC_OPTS=-XX:TieredStopAtLevel=1 ${folder}/bin/kcadm.sh "$@" --config ${folder}/kcadm; }`,
     `kcadm.sh config credentials --server ${server} --realm master --user admin --password admin`,

@@ -6,7 +6,7 @@ import { blocksOf } from "../docs/doc_blocks.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { BROWSER_PATH, WHY_SKIPPED, withBrowser } from "./browser.ts";
 
-const DOCUMENT = new URL("../../docs/guides/http-workers.md", import.meta.url);
+const DOCUMENT = new URL("../../docs/guides/workers.md", import.meta.url);
 
 Deno.test({
   name: `The documented queue worker completes jobs in a browser${WHY_SKIPPED}`,

@@ -14,9 +14,6 @@ async function outputOf(program: string, ...args: string[]): Promise<string | nu
 const found: Record<string, string | null> = {
   curl: await outputOf("curl", "--version"),
   python3: await outputOf("python3", "--version"),
-  // The script has its own home directory. Without this cache, Go would recompile its standard
-  // library.
-  go: await outputOf("go", "env", "GOCACHE"),
 };
 const noDocs = await whyNoDocs();
 
@@ -24,10 +21,9 @@ for (const { pages, needs = [] } of GUIDE_SESSIONS) {
   const name = pages.join(", ");
   const lacking = needs.find((program) => found[program] === null);
   const missing = noDocs ?? (lacking === undefined ? null : `${lacking} is not installed`);
-  const environment = { GOCACHE: found.go ?? "" };
   Deno.test({
     name: missing === null ? `All commands in ${name} work` : `${name} (skipped: ${missing})`,
     ignore: missing !== null,
-    fn: async () => await runBlocks(await blocksOfPages(pages), { executable: null, environment }),
+    fn: async () => await runBlocks(await blocksOfPages(pages), { executable: null }),
   });
 }

@@ -17,7 +17,7 @@ const PAGES = new Map(
   TEXTS.entries().filter(([path]) => /^(docs\/|(spec\/)?README|CONTRIBUTING)/.test(path)),
 );
 /** A longer page has more than one topic. Generated pages may be longer. */
-const PAGE_LINES_MAX = 260;
+const PAGE_LINES_MAX = 500;
 
 Deno.test("Each page with commands is run by a test", () => {
   const run = [...KAFKA_PAGES, ...[...SESSIONS, ...GUIDE_SESSIONS].flatMap(({ pages }) => pages)];

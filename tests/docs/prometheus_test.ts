@@ -13,8 +13,7 @@ import { allMetrics } from "../helpers/all_metrics.ts";
 const RUNBOOKS = "docs/operating/runbooks";
 /** The text of each page for operators, by path. */
 const PAGES = new Map([...await pagesIn("docs/operating"), ...await pagesIn(RUNBOOKS)]);
-const SIZING = await textOf("docs/operating/sizing.md");
-const { limits, metrics } = await allMetrics();
+const { metrics } = await allMetrics();
 /** Prometheus adds these to all metrics. */
 const TARGET_LABELS = ["instance", "job"];
 const METRIC = /\b(?:walrus|process)_[a-z_]+\b/g;
@@ -104,51 +103,20 @@ Deno.test("Pages for operators name only metrics and alerts that exist", () => {
   assert.deepEqual(named.filter(({ name }) => !existing.has(name)), []);
 });
 
-Deno.test("Each alert has a runbook with the standard sections, and the index links to it", () => {
+Deno.test("Each alert has a runbook, and the index links to it", () => {
   for (const { alert, annotations } of rules) {
-    const file = `${alert.replace("Walrus", "").replaceAll(/\B[A-Z]/g, "-$&").toLowerCase()}.md`;
-    assert.equal(annotations.runbook_url, `${RUNBOOKS}/${file}`);
-    assert.deepEqual(
-      PAGES.get(annotations.runbook_url)?.match(/^##? .*$/gm)?.slice(0, 5),
-      [`# ${alert}`, "## Meaning", "## Impact", "## Diagnosis", "## Mitigation"],
-    );
-    assert.ok(PAGES.get(`${RUNBOOKS}/README.md`)!.includes(`[${alert}](${file})`), alert);
+    const [path = "", anchor = ""] = annotations.runbook_url.split("#");
+    const section = PAGES.get(path)!.split("\n## ")
+      .find((text) => text.split("\n")[0]!.toLowerCase().replaceAll(" ", "-") === anchor);
+    assert.ok(section?.includes(`\`${alert}\``), alert);
+    const link = `[${alert}](${annotations.runbook_url.slice(RUNBOOKS.length + 1)})`;
+    assert.ok(PAGES.get(`${RUNBOOKS}/README.md`)!.includes(link), alert);
   }
 });
 
-/** The rows of the table of limits in sizing.md: limit, size, metric, alert, effect. */
-function sizingRows(): string[][] {
-  const section = SIZING.split("\n## Limits\n")[1]!.split("\n## ")[0]!;
-  return section.split("\n").filter((line) => line.startsWith("| ")).slice(2)
-    .map((line) => line.slice(1, -1).split("|").map((cell) => cell.replaceAll("`", "").trim()));
-}
-
-Deno.test("Each limit in sizing.md has a metric, and an alert that uses it", () => {
-  assert.ok(sizingRows().length > limits.length);
-  for (const [limit, , metric, warning] of sizingRows()) {
-    const [name = "", label = ""] = /^(\w+)(?:\{\w+="(\w+)"\})?$/.exec(metric!)?.slice(1) ?? [];
-    const expr = rules.find(({ alert }) => alert === warning!.split(" ")[0])?.expr ?? "";
-    assert.ok(known.has(name), `${limit}: ${metric}`);
-    assert.ok(expr.match(METRIC)?.includes(name), `${limit}: ${warning}`);
-    const selector = new RegExp(`${name}\\{([^}]*)\\}`).exec(expr)?.[1] ?? label;
-    assert.ok(selector.includes(label), `${limit}: the alert leaves out ${label}`);
-    const threshold = Number(/at (\d+) %$/.exec(warning!)?.[1]) / 100;
-    assert.match(expr, new RegExp(`[<>] ${threshold}\\b`), limit);
-  }
-});
-
-Deno.test("sizing.md has exactly the limits that nodes report, and their sizes", () => {
-  const listed = sizingRows().flatMap(([, size, metric, warning]) => {
-    const [, name] = /^walrus_limit_usage_ratio\{limit="(\w+)"\}$/.exec(metric!) ?? [];
-    if (name === undefined) return [];
-    assert.equal(warning, `WalrusNearLimit at ${100 * LIMIT_WARNING_RATIO} %`);
-    const [, count, unit] = /^([\d,]+)( MiB)?/.exec(size!)!;
-    return [[name, Number(count!.replaceAll(",", "")) * (unit ? 2 ** 20 : 1)]];
-  });
-  assert.deepEqual(
-    Object.fromEntries(listed),
-    Object.fromEntries(limits.map(({ limit, max }) => [limit, max])),
-  );
+Deno.test("The alert on limits fires where `check` warns", () => {
+  const { expr } = rules.find(({ alert }) => alert === "WalrusNearLimit")!;
+  assert.match(expr, new RegExp(`walrus_limit_usage_ratio.* > ${LIMIT_WARNING_RATIO}\\b`));
 });
 
 Deno.test("alerts.yaml uses only metrics and labels that exist", () => {

@@ -1,4 +1,4 @@
-/** Checks the table of ACLs in `manage-queues.md` against a node. */
+/** Checks the table of ACLs in `queues.md` against a node. */
 
 import assert from "node:assert/strict";
 import { readOwnerToken } from "../../cli/common/mod.ts";
@@ -7,7 +7,7 @@ import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { startTestNode } from "../helpers/test_node.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 
-const PAGE = new URL("../../docs/guides/manage-queues.md", import.meta.url);
+const PAGE = new URL("../../docs/guides/queues.md", import.meta.url);
 const QUEUE = "/v1/topics/t/queues/q";
 const DEAD_LETTER_TOPIC = { "errors.deadletterqueue.topic.name": "dlq.t" };
 const RESOURCES: Record<string, { resource: string; name: string }> = {

@@ -40,10 +40,19 @@ const KARAPACE = {
   python3: Deno.env.get("KARAPACE_PYTHON") ?? "",
   pip: "true", // the client is already installed
 };
+const JAVA_CLIENT: Client = {
+  tools: ["java"],
+  file: `${INSTALLED}/kafka/libs`,
+  environment: { KAFKA_HOME: `${INSTALLED}/kafka` },
+};
+const PYTHON_CLIENT: Client = {
+  tools: ["python3"],
+  file: `${INSTALLED}/venv/ok`,
+  programs: { python3: `${INSTALLED}/venv/bin/python`, pip: `${INSTALLED}/venv/bin/pip` },
+};
 /** The requirements of each example, by section title. */
 const CLIENTS: Readonly<Record<string, Client>> = {
   kcat: { tools: ["kcat"] },
-  HTTP: { tools: ["curl"] },
   "Kafka's console tools": {
     tools: ["java"],
     file: `${INSTALLED}/kafka/libs`,
@@ -54,16 +63,10 @@ const CLIENTS: Readonly<Record<string, Client>> = {
       "kafka-console-consumer.sh": `${JAVA}.consumer.ConsoleConsumer`,
     },
   },
-  Java: {
-    tools: ["java"],
-    file: `${INSTALLED}/kafka/libs`,
-    environment: { KAFKA_HOME: `${INSTALLED}/kafka` },
-  },
-  Python: {
-    tools: ["python3"],
-    file: `${INSTALLED}/venv/ok`,
-    programs: { python3: `${INSTALLED}/venv/bin/python`, pip: `${INSTALLED}/venv/bin/pip` },
-  },
+  Java: JAVA_CLIENT,
+  "Exactly once in Java": JAVA_CLIENT,
+  Python: PYTHON_CLIENT,
+  "Exactly once in Python": PYTHON_CLIENT,
   Go: {
     tools: ["go"],
     file: `${go.GOMODCACHE}/cache/download/github.com/twmb/franz-go/pkg/kmsg`,
@@ -86,13 +89,12 @@ const CLIENTS: Readonly<Record<string, Client>> = {
     environment: { ...WITH_KAFKA, DEBEZIUM: `${GUIDES}/debezium/libs` },
     programs: { initdb: `${AS_NOBODY}/initdb`, postgres: `${AS_NOBODY}/postgres` },
   },
-  "Count page visits": {
+  "Run Kafka Streams": {
     tools: ["java", "curl"],
     file: `${GUIDES}/kafka/ok`,
     environment: WITH_KAFKA,
   },
-  "Avro in Python": { tools: ["curl"], variables: ["KARAPACE_PYTHON"], programs: KARAPACE },
-  "Avro in Java": {
+  "Use a schema registry": {
     tools: ["java", "curl"],
     variables: ["KARAPACE_PYTHON", "CONFLUENT_LIBS"],
     programs: KARAPACE,

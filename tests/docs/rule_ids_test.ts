@@ -27,7 +27,7 @@ Deno.test("Source files, models and pages cite only rule ids that are defined", 
   assert.deepEqual(cited.filter(({ id }) => ![...DEFINED, ...OTHER_NAMES].includes(id)), []);
 });
 
-Deno.test("rule-ids.md lists each prefix", () => {
-  const { text } = FILES.find(({ path }) => path === "docs/internals/rule-ids.md")!;
+Deno.test("development.md lists each prefix", () => {
+  const { text } = FILES.find(({ path }) => path === "docs/internals/development.md")!;
   assert.deepEqual(DEFINED.filter((id) => !text.includes(`| ${id.replace(/ ?\d+$/, "")} `)), []);
 });

@@ -46,8 +46,10 @@ Deno.test("errors.md lists the code of every HttpError", () => {
   assert.deepEqual(thrown.filter((code) => !listed.includes(code)), []);
 });
 
-Deno.test("log-messages.md quotes only log messages that exist", () => {
-  const quoted = rowsIn("operating/log-messages.md").flatMap(([message]) => codeIn(message));
+Deno.test("monitoring.md quotes only log messages that exist", () => {
+  const quoted = rowsIn("operating/monitoring.md", "Log messages").flatMap(([message]) =>
+    codeIn(message)
+  );
   assert.ok(quoted.length > 4, quoted.join());
   const unknown = quoted.filter((message) => {
     const prefix = message.split("…")[0]!.trimEnd(); // the remainder varies
@@ -124,7 +126,7 @@ Deno.test("limits.md has the limits that the code has", () => {
   );
 });
 
-Deno.test("memory.md has the memory pools that the code has", () => {
+Deno.test("sizing.md has the memory pools that the code has", () => {
   const mib = 1024 ** 2;
   const clock = new SimClock();
   const budgets = [256, 512, 1024, 4096].map((total) => new MemoryBudget(clock, total * mib));
@@ -132,12 +134,14 @@ Deno.test("memory.md has the memory pools that the code has", () => {
     `\`${name}\``,
     ...budgets.map(({ pools }) => `${pools[row]!.limitBytes / mib}`),
   ]);
-  const listed = rowsIn("operating/memory.md", "Memory pools").map((row) => row.slice(0, 5));
+  const listed = rowsIn("operating/sizing.md", "Memory pools").map((row) => row.slice(0, 5));
   assert.deepEqual(listed, expected);
 });
 
-Deno.test("background-jobs.md lists exactly the background jobs that the code has", () => {
-  const listed = rowsIn("operating/background-jobs.md", "Jobs").flatMap(([job]) => codeIn(job));
+Deno.test("monitoring.md lists exactly the background jobs that the code has", () => {
+  const listed = rowsIn("operating/monitoring.md", "Background jobs").flatMap(([job]) =>
+    codeIn(job)
+  );
   const definition = /(?:\bname: (?="[a-z-]+",\s+impact:)|\bjobName: |\bregister\()"([a-z-]+)"/g;
   const registered = SOURCES.filter(({ path }) => /^(cli|server)\//.test(path))
     .flatMap(({ text }) => [...text.matchAll(definition)].map(([, name]) => name));

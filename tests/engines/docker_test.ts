@@ -28,7 +28,7 @@ interface Scene {
 }
 
 async function writeGuideFile(folder: string, name: string): Promise<void> {
-  const block = blocksIn("docs/guides/integration-tests.md").find(({ detail }) => detail === name)!;
+  const block = blocksIn("docs/guides/frameworks.md").find(({ detail }) => detail === name)!;
   await Deno.writeTextFile(`${folder}/${name}`, block.text);
 }
 

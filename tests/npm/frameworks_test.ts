@@ -167,7 +167,11 @@ Deno.test("The Worker's example serves several requests, and works off its queue
 
 Deno.test("The tracing recipe continues a trace, in both directions with KafkaJS", () =>
   withExample("tracing", async ({ address, project }) => {
-    project.write("tracing.mjs", blocksIn("docs/guides/tracing.md")[0]!.text);
+    project.write(
+      "tracing.mjs",
+      blocksIn("docs/guides/typescript-client.md").find(({ detail }) => detail === "tracing.mjs")!
+        .text,
+    );
     project.write("traces.cjs", Deno.readTextFileSync(`${ROOT}tests/npm/programs/traces.cjs`));
     const continued = (await project.run(`node traces.cjs ${address}`)).split("\n").sort();
     const receivers = ["KafkaJS", "queue", "tail"];

@@ -1,4 +1,4 @@
-/** Generates the clients of docs/guides/generated-clients.md, and runs its examples. */
+/** Generates the clients of docs/guides/frameworks.md, and runs its examples. */
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
@@ -6,7 +6,8 @@ import { startTestNode } from "../helpers/test_node.ts";
 import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { blocksIn, Project } from "./project.ts";
 
-const BLOCKS = blocksIn("docs/guides/generated-clients.md");
+const BLOCKS = blocksIn("docs/guides/frameworks.md");
+const DOWNLOAD = BLOCKS.findIndex(({ text }) => text.includes("curl -fsSO"));
 /** Imports each generated module, because Python compiles nothing in advance. */
 const IMPORT_ALL = `python -c 'import importlib, pkgutil, walrus_client
 for each in pkgutil.walk_packages(walrus_client.__path__, "walrus_client."): importlib.import_module(each.name)'`;
@@ -29,7 +30,7 @@ for (const { check, file, language, program } of EXAMPLES) {
         const project = new Project(folder);
         project.write(file, textAt(index));
         project.write("package.json", "{}");
-        const output = await project.run([textAt(0), textAt(index + 1), check].join("\n"));
+        const output = await project.run([textAt(DOWNLOAD), textAt(index + 1), check].join("\n"));
         assert.match(output, new RegExp(`^"?from ${language}"?$`, "m"));
         await client.http("DELETE /v1/topics/logs");
         const lastCommand = textAt(index + 1).trim().split("\n").at(-1)!;

@@ -238,9 +238,7 @@ for (const command of [SERVE, NPX_SERVE, `npx --script-shell=bash --no ${SERVE}`
 
 Deno.test("A Kafka client uses only the address that the guide's start_process.js returns", async () => {
   const file = "start_process.js";
-  const { text } = blocksIn("docs/guides/integration-tests.md").find(({ detail }) =>
-    detail === file
-  )!;
+  const { text } = blocksIn("docs/guides/frameworks.md").find(({ detail }) => detail === file)!;
   project.write(
     file,
     `${text}

@@ -10,9 +10,7 @@ import { startApiServer } from "./api_server.ts";
 import { blocksIn } from "./hosts.ts";
 
 const PRINCIPAL = "k8s:system:serviceaccount:shop:billing";
-const POD = blocksIn("docs/operating/kubernetes-tokens.md").find(({ text }) =>
-  /kind: Pod/.test(text)
-)!;
+const POD = blocksIn("docs/operating/kubernetes.md").find(({ text }) => /kind: Pod/.test(text))!;
 
 Deno.test("A pod logs in with its service account's token from a real API server", () =>
   inFolder(async (folder) => {

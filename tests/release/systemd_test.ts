@@ -12,7 +12,7 @@ import { blocksIn, Hosts, IDS } from "./hosts.ts";
 
 const DATA = "/var/lib/walrus";
 const MESSAGES = "seq 1000";
-const [CREATE_CERTIFICATES] = blocksIn("docs/operating/security.md");
+const [CREATE_CERTIFICATES] = blocksIn("docs/operating/systemd.md");
 const PREPARE = `${CREATE_CERTIFICATES!.text}
   cp ${s3ServerPath("gofakes3")} .
   printf '[default]\\naws_access_key_id=walrus\\naws_secret_access_key=secret\\n' >aws-credentials`;

@@ -1,5 +1,5 @@
 /**
- * Runs nightly parts, and returns a record of each.
+ * Runs nightly parts, and prints the outcome of each.
  *
  * @module
  */
@@ -12,7 +12,6 @@ import { firstTestSeed, testEffort } from "../helpers/world/test_effort.ts";
 import { type Part, PART_MINUTES_MAX, PARTS } from "./nightly.ts";
 import { judgePart, type Judgment } from "./outcome.ts";
 import { onAllCpus } from "./phases.ts";
-import { type PartRecord, RECORD_FILES } from "./records.ts";
 import { type TestResult, withStatus } from "./results.ts";
 import { SearchRun } from "./search.ts";
 import { ROOT, type Step } from "./step.ts";
@@ -54,9 +53,8 @@ export class NightlyRun {
   }
 
   /** Runs a part, and prints its outcome. */
-  async runPart(name: string): Promise<PartRecord> {
+  async runPart(name: string): Promise<Judgment["outcome"]> {
     const part = PARTS[name]!;
-    const date = new Date().toISOString().slice(0, 10);
     const startMs = performance.now();
     console.log(`== WALRUS_TEST_SEED=${this.#seed} deno task nightly ${name}`);
     const whyNot = await part.whyNot?.() ?? null;
@@ -68,7 +66,7 @@ export class NightlyRun {
     if (seconds > 60 * PART_MINUTES_MAX) {
       console.log(`== ${name} took over ${PART_MINUTES_MAX} minutes. Split or shorten it.`);
     }
-    return { outcome, commit: this.#commit, date, seed: this.#seed, seconds, notes };
+    return outcome;
   }
 
   async #runTests(part: Part, logs: string): Promise<Judgment> {
@@ -126,7 +124,7 @@ function currentCommit(): string {
   const git = (...args: string[]) =>
     execFileSync("git", args, { cwd: ROOT, encoding: "utf8", stdio: "pipe" }).trim();
   try {
-    const changes = git("status", "--porcelain", "--", ...RECORD_FILES.map((file) => `:!${file}`));
+    const changes = git("status", "--porcelain");
     return git("rev-parse", "--short=8", "HEAD") + (changes === "" ? "" : "-dirty");
   } catch {
     return "unknown";

@@ -4,8 +4,6 @@ import { PLANTED_BUGS } from "../sim/planted/bugs.ts";
 import { SUITES } from "./gate.ts";
 import { PARTS } from "./nightly.ts";
 import type { Phase } from "./phases.ts";
-import { pageWith, readRecords } from "./records.ts";
-import { ROOT } from "./step.ts";
 import { simulationFiles, testFiles } from "./test_files.ts";
 
 function argsOf(phases: readonly Phase[]): string[] {
@@ -41,17 +39,4 @@ Deno.test("Each test file belongs to the gate or to a nightly part, and each lis
 Deno.test("Each planted bug, Kafka suite, simulation and test program belongs to a nightly part", () => {
   const names = [...Object.keys(PLANTED_BUGS), ...KAFKA_SUITES, ...simulationFiles(), ...PROGRAMS];
   assert.deepEqual(names.filter((name) => !NIGHTLY_ARGS.includes(name)), []);
-});
-
-Deno.test("The testing page shows the recorded results", () => {
-  const page = Deno.readTextFileSync(`${ROOT}docs/internals/testing.md`);
-  assert.equal(page, pageWith(readRecords()), "Run `deno task nightly --table`.");
-});
-
-Deno.test("The table of results has each record, and marks the parts without one", () => {
-  const run = { commit: "abc", date: "2027-01-31", seed: 7, seconds: 90 };
-  const page = pageWith({ tlc: { ...run, outcome: "not run", notes: ["a|b", "c"] } })
-    .replaceAll(/ +/g, " ");
-  assert.ok(page.includes("| `tlc` | not run | 1.5 | abc | 2027-01-31 | 7 | a b; c |"));
-  assert.ok(page.includes("| `seeds` | never recorded | |"));
 });

@@ -4,7 +4,7 @@
  *
  * A file is written in `.unfinished/`, synced and then renamed, so an object appears atomically.
  *
- * ⛔ No access escapes the directory (rule U2 in docs/internals/bucket-layout.md). Every call
+ * ⛔ No access escapes the directory (rule U2 in docs/internals/backup.md). Every call
  * resolves its path through `pinned_path.ts`, which follows no symbolic links and opens only
  * regular files. Existing files are never modified, so a hard link cannot affect outside files.
  * Hard-linked files are readable, because snapshots made by `cp -al` or `rsync --link-dest`

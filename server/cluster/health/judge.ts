@@ -8,7 +8,7 @@
  * different: every node evaluates them for all nodes, because a node with faulty links may be
  * unable to deliver its report.
  *
- * docs/internals/impaired-nodes.md explains each finding, with examples.
+ * docs/internals/failover.md explains each finding, with examples.
  *
  * @module
  */

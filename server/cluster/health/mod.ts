@@ -1,6 +1,6 @@
 /**
  * Finds the nodes that respond to pings, but fail to do their work
- * (docs/internals/impaired-nodes.md).
+ * (docs/internals/failover.md).
  *
  * - `judge.ts` decides from measurements which nodes those are. `link_blame.ts` decides which end
  *   of a faulty link is to blame. Both are pure.

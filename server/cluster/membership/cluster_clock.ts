@@ -56,7 +56,7 @@ export class ClusterClock implements Clock {
    * Returns the earlier and the later of two times: the local wall clock, and the median of all
    * nodes' clocks. Queues use it to decide when a message is due. Unlike {@link wallMs}, it ignores
    * what the local clock showed before a jump, so a wrong clock stops delaying messages once it is
-   * corrected (rule O7 in docs/internals/queue-rules.md).
+   * corrected (rule O7 in docs/internals/queues.md).
    */
   currentWallTimes(): WallTimeRange {
     const ownMs = this.#local.wallMs();

@@ -4,7 +4,7 @@
  *
  * | key | value |
  * | --- | ----- |
- * | `format` | the cluster's metadata version, as far as the node knows. ⛔ A build that doesn't support it rejects the directory (rule UP4 in docs/internals/upgrades.md) |
+ * | `format` | the cluster's metadata version, as far as the node knows. ⛔ A build that doesn't support it rejects the directory (rule UP4 in docs/internals/metadata.md) |
  * | `nodeId` | the value of `--node-id` when the directory was initialized |
  * | `incarnation` | UUID generated when the directory was initialized |
  * | `clusterId` | UUID of the cluster; null until the node has created or joined one |

@@ -54,7 +54,7 @@ const JOB = {
   name: "join-addresses",
   impact: "this node has met another cluster, so clients may write to either",
   advice: "Stop the nodes of the unwanted cluster, and keep their data: " +
-    "see docs/operating/runbooks/quorum-lost.md#if-there-are-two-clusters. " +
+    "see docs/operating/runbooks/recovery.md#if-there-are-two-clusters. " +
     "If both clusters are intended, correct --join, and remove members that no longer exist",
   severity: "error",
   graceMs: 0,

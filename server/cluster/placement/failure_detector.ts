@@ -1,5 +1,5 @@
 /**
- * Decides when an unresponsive node is failed over (docs/internals/failure-detection.md).
+ * Decides when an unresponsive node is failed over (docs/internals/failover.md).
  *
  * | observation on the Raft leader | delay before failover |
  * | ------------------------------ | --------------------- |

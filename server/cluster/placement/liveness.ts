@@ -1,6 +1,6 @@
 /**
  * Ranks the nodes, from their connections, announcements and health reports
- * (docs/internals/impaired-nodes.md).
+ * (docs/internals/failover.md).
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * The background job that erases deleted messages from a node's data files. Its interval determines
- * the erasure deadlines (docs/internals/erasure.md).
+ * the erasure deadlines (docs/internals/storage.md).
  *
  * @module
  */

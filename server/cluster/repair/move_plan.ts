@@ -16,7 +16,7 @@
  * share a volume.
  *
  * ⛔ No move reduces the number of zones or hosts of a segment (rule V4 in
- * docs/internals/repair.md).
+ * docs/internals/placement.md).
  *
  * @module
  */

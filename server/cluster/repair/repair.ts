@@ -1,6 +1,6 @@
 /**
  * Maintains the replication factor of sealed segments, moves segments to better nodes, and removes
- * drained nodes. Runs on the Raft leader (docs/internals/repair.md).
+ * drained nodes. Runs on the Raft leader (docs/internals/placement.md).
  *
  * @module
  */

@@ -1,7 +1,7 @@
 /**
  * Decides whether a sealed segment needs a replica added or dropped. Pure.
  *
- * Rules V4 and V5 are defined in docs/internals/repair.md.
+ * Rules V4 and V5 are defined in docs/internals/placement.md.
  *
  * @module
  */
@@ -179,7 +179,7 @@ export function stepFor(
  * Returns the lost replicas whose replacement is deferred because their entire zone is
  * unresponsive. Zones usually return, and with three zones repair would add 50% more data to each
  * remaining disk. ⛔ Nothing is deferred if the segment has only one live replica (rule V5 in
- * docs/internals/repair.md).
+ * docs/internals/placement.md).
  */
 function awaitedReplicas(
   state: MetadataState,
@@ -220,7 +220,7 @@ function goneReplica(
 /**
  * Returns the replica to drop if a segment has more than its replication factor, and all of them
  * are live. A move, a returning node or a reduced factor causes that. ⛔ The remaining replicas must
- * span as many zones and hosts as possible (rule V4 in docs/internals/repair.md).
+ * span as many zones and hosts as possible (rule V4 in docs/internals/placement.md).
  */
 function surplusReplica(
   subject: StepSubject & { segment: SegmentInfo; survivors: readonly number[] },

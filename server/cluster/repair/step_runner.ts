@@ -3,7 +3,7 @@
  * set in metadata.
  *
  * ⛔ The order is fixed: copy the segment, compare the copy with its source, add the new replica,
- * and only then drop an old one (rule V2 in docs/internals/repair.md). Each metadata command is
+ * and only then drop an old one (rule V2 in docs/internals/placement.md). Each metadata command is
  * rejected if the replica set has changed since the step checked it (`expectedChanges`).
  *
  * @module
@@ -130,12 +130,13 @@ export class StepRunner {
     const { digests, lastSlice } = added;
     // ⛔ If an old replica is dropped next, the drop reuses the lengths and checksums (`digests`)
     // that the copy has read. They are valid only if the segment wasn't compacted since, and adding
-    // the new replica was the only change to its replica set (rule V2 in docs/internals/repair.md).
+    // the new replica was the only change to its replica set (rule V2 in
+    // docs/internals/placement.md).
     const afterAdd = { ...sealed, expectedChanges: sealed.expectedChanges + 1 };
     const next = this.#isUnchanged(afterAdd) ? this.#nextStep(step) : null;
     if (next?.kind === "drop") {
       // ⛔ Ask the new replica's node for its checksum again before dropping an old replica (rule V2
-      // in docs/internals/repair.md). If this node was paused before it added the replica to
+      // in docs/internals/placement.md). If this node was paused before it added the replica to
       // metadata, that node may have deleted the copy as unused. The answer is usually cached
       // (`SharedDigests`).
       digests.set(step.node, await this.#deps.link.digest(step.node, sealed.target));
@@ -296,7 +297,7 @@ export class StepRunner {
   /**
    * Removes a replica from a segment's replica set. ⛔ A majority of the other replicas, and at
    * least one, must be complete. If the replica is on a healthy node, all others must be, so that a
-   * move never reduces redundancy (rule V3 in docs/internals/repair.md).
+   * move never reduces redundancy (rule V3 in docs/internals/placement.md).
    *
    * This node may be paused or lose Raft leadership between that check and the commit. Another Raft
    * leader could meanwhile drop a replica that the check has counted. So the command is rejected if

@@ -1,6 +1,6 @@
 /**
  * Reads a damaged segment's records from the backup, so that a salvage can use it like one more
- * replica (docs/internals/salvage.md). The records may be in the segment's own object, or in the
+ * replica (docs/internals/placement.md). The records may be in the segment's own object, or in the
  * *tail objects* that were uploaded while the segment was open.
  *
  * @module

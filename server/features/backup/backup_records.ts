@@ -9,7 +9,7 @@
  * fails the read, so that a brief outage cannot cause a hole.
  *
  * Segment objects are verified against their SHA-256 if metadata has it (rule U3 in
- * docs/internals/bucket-layout.md).
+ * docs/internals/backup.md).
  *
  * @module
  */

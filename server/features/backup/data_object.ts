@@ -15,7 +15,7 @@
  *
  * A block ends with the record that makes it reach 1 MiB, or at the end of the segment or chunk.
  *
- * ⛔ A segment object is a two-level hash tree (rule U3 in docs/internals/bucket-layout.md). The
+ * ⛔ A segment object is a two-level hash tree (rule U3 in docs/internals/backup.md). The
  * index has the SHA-256 of each block, and metadata has the SHA-256 of the index. Tampering is
  * therefore detected even when only one block is read. Tail objects have only CRCs.
  *

@@ -47,7 +47,8 @@ export class FailedReads {
     this.#job = jobs.register({
       name: "offloaded-read",
       impact: "segments cannot be read from the bucket, so their consumers are blocked",
-      advice: "Restore the object or access to the bucket. See docs/operating/tiered-storage.md",
+      advice:
+        "Restore the object or access to the bucket. See docs/operating/backup.md#tiered-storage",
       graceMs: GRACE_MS,
     });
   }

@@ -4,7 +4,7 @@
  * *manifest*, an object in the bucket, lists these segments.
  *
  * ⛔ Nothing in a range may be deleted while its manifest is unreadable (rule F2 in
- * docs/internals/tiered-storage.md).
+ * docs/internals/backup.md).
  *
  * @module
  */
@@ -43,7 +43,7 @@ export class FoldedLogs {
    * Whether the segment has been deleted or replaced. Unlike `MetadataState.isGone()`, this also
    * works for an offloaded segment that is listed only in a manifest in the bucket. Returns `null`
    * if that manifest is unreadable. ⛔ The caller must then keep the segment's objects (rule F2 in
-   * docs/internals/tiered-storage.md).
+   * docs/internals/backup.md).
    *
    * @throws {ObjectStoreError} if the bucket is unavailable.
    */

@@ -5,7 +5,7 @@
  * compaction or to bring it back to local disks. `tiers.ts` runs it on the partition's leader.
  *
  * ⛔ A manifest is read back before metadata refers to it (rule F1 in
- * docs/internals/tiered-storage.md).
+ * docs/internals/backup.md).
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * Rebuilds a lost *manifest*: the bucket object that lists offloaded segments which no longer have
- * their own metadata entries (docs/internals/salvage.md). The names and indexes of the segments'
+ * their own metadata entries (docs/internals/placement.md). The names and indexes of the segments'
  * objects give everything except the seal times and the exact sizes, which only retention uses.
  *
  * @module

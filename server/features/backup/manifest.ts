@@ -16,7 +16,7 @@
  * ⛔ Metadata has the SHA-256 of the entire manifest, so tampering with it or with its segments is
  * detected.
  *
- * The comments below cite rule U1 of docs/internals/bucket-layout.md, and M8 of
+ * The comments below cite rule U1 of docs/internals/backup.md, and M8 of
  * docs/internals/restore.md.
  *
  * @module
@@ -165,7 +165,7 @@ export class Manifest {
 
   /**
    * Parses a manifest, and checks that its segments are consistent with each other. A matching
-   * SHA-256 is no reason to skip that (rule U4 in docs/internals/bucket-layout.md): a restore reads
+   * SHA-256 is no reason to skip that (rule U4 in docs/internals/backup.md): a restore reads
    * the expected digest from the bucket too, so an attacker could have forged both.
    *
    * @throws {MalformedError}

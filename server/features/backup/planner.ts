@@ -179,7 +179,7 @@ export class Planner {
     this.#job = jobs.register({
       name: "backup-cycle",
       impact: "no new restore point is written",
-      advice: "See docs/operating/runbooks/backup-lag.md",
+      advice: "See docs/operating/runbooks/backup.md#backup-lag",
       // `check` already fails on backup lag, which is tracked across planner changes.
       severity: "note",
       // A failover typically causes one or two failed cycles.

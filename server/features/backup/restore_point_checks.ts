@@ -1,6 +1,6 @@
 /**
  * Validates the content of a restore point and its metadata (rule U4 in
- * docs/internals/bucket-layout.md). A valid digest proves only integrity, because anyone with write
+ * docs/internals/backup.md). A valid digest proves only integrity, because anyone with write
  * access to the bucket can compute one. Downstream code asserts the invariants of these values, and
  * a failed assertion stops the node.
  *

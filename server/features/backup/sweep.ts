@@ -12,7 +12,7 @@
  * (`tail_erasure.ts`). A listing that omits the newest objects only makes a sweep delete less.
  *
  * The comments below cite rules 7, 8, 12, M5 and M6 of docs/internals/backup.md, and F3 of
- * docs/internals/tiered-storage.md.
+ * docs/internals/backup.md.
  *
  * @module
  */
@@ -119,7 +119,7 @@ export class Sweeper {
     this.#job = context.jobs.register({
       name: "bucket-sweep",
       impact: "expired and deleted data remains in the bucket",
-      advice: "It is retried automatically. See docs/operating/buckets.md",
+      advice: "It is retried automatically. See docs/operating/backup.md#configure-a-bucket",
       // Report after two consecutive failures.
       graceMs: RETRY_RATIO * context.sweepEveryMs / 2,
       stalledAfterMs: Math.max(context.sweepEveryMs, context.cycleMsMax),

@@ -5,7 +5,7 @@
  * to local disks is part of repair (`cluster/repair`).
  *
  * The comments below cite rule 12 of docs/internals/backup.md, and F6 of
- * docs/internals/tiered-storage.md.
+ * docs/internals/backup.md.
  *
  * @module
  */
@@ -117,7 +117,7 @@ export class Tiers {
       find: () => folding.findExpired(),
       work: (due: Due) => folding.trim(due),
     }].map(({ find, impact, name, severity = "note" as const, work }) => {
-      const advice = "It is retried automatically. See docs/operating/tiered-storage.md";
+      const advice = "It is retried automatically. See docs/operating/backup.md#tiered-storage";
       // Report after two consecutive failures. A single failure is normal when nodes restart.
       const graceMs = context.config.monitorCheckMs / 2;
       const job = context.jobs.register({ name, impact, advice, severity, graceMs });

@@ -160,7 +160,7 @@ export class Uploads {
     this.#job = context.jobs.register({
       name: "segment-upload",
       impact: "sealed segments are not uploaded, so they cannot be offloaded",
-      advice: "Monitor free disk space. See docs/operating/runbooks/backup-lag.md",
+      advice: "Monitor free disk space. See docs/operating/runbooks/backup.md#backup-lag",
       graceMs: Math.max(GRACE.cycles * context.everyMs, GRACE.msMin),
       stalledAfterMs: STALLED_AFTER_MS,
     });

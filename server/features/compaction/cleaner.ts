@@ -94,7 +94,9 @@ export class Cleaner {
   #firstTombstone = Infinity;
   #keptTombstones: ReadonlySet<number> = new Set();
 
-  /** Resets the state for a new run. `keptTombstones` are the offsets of those that don't expire. */
+  /**
+   * Resets the state for a new run. `keptTombstones` are the offsets of those that don't expire.
+   */
   begin(
     { keptTombstones, keyBytesMax, seed }: {
       keyBytesMax: number;

@@ -130,7 +130,7 @@ export class Compactor {
       name: deps.jobName,
       impact:
         "partitions are not compacted, so they grow and retain overwritten and deleted values",
-      advice: "It is retried automatically. See docs/operating/compaction.md",
+      advice: "It is retried automatically. See docs/operating/retention.md#compaction",
       severity: "note",
     });
   }

@@ -2,7 +2,7 @@
  * The invariants of a compaction plan. Metadata can't check them when it replaces a segment.
  *
  * The assertions cite rule B1 of docs/internals/compaction.md, and QS3 of
- * docs/internals/queue-rules.md.
+ * docs/internals/queues.md.
  *
  * @module
  */

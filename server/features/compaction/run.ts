@@ -4,7 +4,7 @@
  * replacement leaves the partition consistent.
  *
  * The comments below cite rule B2 of docs/internals/compaction.md, and Q13 of
- * docs/internals/queue-rules.md.
+ * docs/internals/queues.md.
  *
  * @module
  */

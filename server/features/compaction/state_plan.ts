@@ -4,7 +4,7 @@
  * Pure.
  *
  * ⛔ Rewriting a segment drops its list of aborted transactions, so their messages must first be
- * removed from earlier segments (rule QS3 in docs/internals/queue-rules.md).
+ * removed from earlier segments (rule QS3 in docs/internals/queues.md).
  *
  * @module
  */

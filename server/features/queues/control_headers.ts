@@ -12,7 +12,7 @@
  * use the same parser.
  *
  * ⛔ `__dlq.queue` is ignored in batches that a client wrote (rule O2 in
- * docs/internals/queue-rules.md).
+ * docs/internals/queues.md).
  *
  * @module
  */
@@ -30,7 +30,7 @@ export const DELIVER_AFTER = "walrus-deliver-after";
  * redrive appends a dead letter's copy of a message to the source topic.
  *
  * ⛔ It is honored only in a batch that the server wrote (producer epoch `SERVER_EPOCH`), because
- * workers may copy a message's headers to other topics (rule O2 in docs/internals/queue-rules.md).
+ * workers may copy a message's headers to other topics (rule O2 in docs/internals/queues.md).
  */
 export const TARGET_QUEUE_HEADER = "__dlq.queue";
 

@@ -4,7 +4,7 @@
  *
  * A poison message that crashes its worker uses up an attempt of every message in the delivery. So
  * deliveries shrink as attempts run out. The last attempt is delivered alone (rule Q18 in
- * docs/internals/queue-rules.md). Kafka does the same since 4.2 (KAFKA-17541).
+ * docs/internals/queues.md). Kafka does the same since 4.2 (KAFKA-17541).
  *
  * @module
  */

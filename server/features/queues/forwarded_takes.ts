@@ -3,7 +3,7 @@
  * response is lost.
  *
  * A response is lost if the connection breaks or the requesting node stops waiting. A lost response
- * must not count as a delivery attempt (rule Q19 in docs/internals/queue-rules.md). So each
+ * must not count as a delivery attempt (rule Q19 in docs/internals/queues.md). So each
  * forwarded request has an id, which is stored in its leases. The requesting node cancels the id,
  * and the leader releases the messages. If the cancellation is lost too, the messages are
  * redelivered when their leases expire.

@@ -9,7 +9,7 @@
  * low.
  *
  * ⛔ Unreadable messages are never treated as a gap, or the queue would skip them without counting
- * them as lost (rule Q22 in docs/internals/queue-rules.md).
+ * them as lost (rule Q22 in docs/internals/queues.md).
  *
  * @module
  */

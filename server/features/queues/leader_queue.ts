@@ -285,7 +285,7 @@ export class LeaderQueue {
 
   /**
    * Dead-letters the messages that have an invalid `walrus-deliver-after` header. ⛔ They are never
-   * delivered automatically (rule O1 in docs/internals/queue-rules.md). If the queue has no
+   * delivered automatically (rule O1 in docs/internals/queues.md). If the queue has no
    * dead-letter topic, dead-lettering would drop them, so they are held until an operator releases
    * or rejects them.
    */

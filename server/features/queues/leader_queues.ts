@@ -121,7 +121,7 @@ export class LeaderQueues {
       deps.jobs.register({
         name,
         impact,
-        advice: "See docs/operating/runbooks/queue-blocked.md",
+        advice: "See docs/operating/runbooks/queues.md#queue-blocked",
         severity: "note",
         graceMs: GRACE_MS,
       });

@@ -7,7 +7,7 @@
  * attempt of all those messages.
  *
  * A member receives a last attempt only while it holds no message from any node, and receives
- * nothing else until it acknowledges that attempt (rule Q23 in docs/internals/queue-rules.md).
+ * nothing else until it acknowledges that attempt (rule Q23 in docs/internals/queues.md).
  *
  * Each node tracks the leases that it has delivered to a member, because the partitions' leaders
  * may be other nodes. A message counts as held until it is acknowledged, its own lease expires, or

@@ -8,7 +8,7 @@
  *
  * A "list" is a delay list, the on-disk index of delayed messages (`delay_lists.ts`). Every byte of
  * a state record or list counts toward a user's storage quota (rule QS2 in
- * docs/internals/queue-rules.md).
+ * docs/internals/queues.md).
  *
  * @module
  */
@@ -323,7 +323,7 @@ export class PartitionQueues {
    *
    * ⛔ It resolves only when a committed record of the queues' state refers to the copies. Otherwise
    * the next leader would look for lists that no longer exist (rule Q13 in
-   * docs/internals/queue-rules.md).
+   * docs/internals/queues.md).
    */
   async carryLists(lastSegment: number): Promise<void> {
     if (this.#states === null) await this.#loadOnce();
@@ -520,7 +520,7 @@ export class PartitionQueues {
   ): Promise<void> {
     const location = log.nextLocation(parts.length);
     // ⛔ A record with only the changes (a delta) must directly follow the previous state record, in
-    // the same segment (rule QS1 in docs/internals/queue-rules.md). So in a new segment, and after
+    // the same segment (rule QS1 in docs/internals/queues.md). So in a new segment, and after
     // a failed append, a full snapshot is written instead.
     const mayContinue = this.#lastRecord !== null && log.isLast(this.#lastRecord);
     this.#lastRecord = null;

@@ -59,7 +59,7 @@ export class PendingMessageMemory {
   /**
    * Returns how many more messages a queue may keep in memory in a partition where it already has
    * `held`. A queue with no messages may always add one message, so that other partitions and
-   * queues can't starve it (rule QS4 in docs/internals/queue-rules.md).
+   * queues can't starve it (rule QS4 in docs/internals/queues.md).
    */
   capacityFor(owner: string, held: number): number {
     return Math.max(this.#shares.capacityFor(owner), held === 0 ? 1 : 0);

@@ -32,7 +32,7 @@ export async function startOffsetOf(
   // ⛔ This leader learns of the queue late, so starting at the current end would skip the messages
   // written since its creation. Look up the creation time by timestamp instead. Producers can set
   // any timestamp, so the result is clamped to the segment that was open when the queue was created
-  // (rule O5 in docs/internals/queue-rules.md).
+  // (rule O5 in docs/internals/queues.md).
   const openAtCreation = (segments: readonly SegmentInfo[]) =>
     segments[
       1 + segments.findLastIndex(({ count, sealedMs }) => count !== null && sealedMs < createdMs)

@@ -19,7 +19,7 @@
  * delivery attempt. An acknowledgement after lease expiry is valid as long as the message is still
  * waiting.
  *
- * The rule ids in this file, such as Q19, refer to docs/internals/queue-rules.md.
+ * The rule ids in this file, such as Q19, refer to docs/internals/queues.md.
  *
  * @module
  */
@@ -376,7 +376,7 @@ export class QueueState {
     if (run !== undefined) return isFree && ending === "lapse";
     if (ending !== undefined) return ending === "accept";
     // Confirm a duplicate accept only if the message can't be delivered again (rule Q21 in
-    // docs/internals/queue-rules.md). The message isn't pending in memory. But it could still be
+    // docs/internals/queues.md). The message isn't pending in memory. But it could still be
     // delivered if it is unread, delayed on disk, or dead-lettered and later redriven.
     const { lists, next } = this.stored;
     const maybeInList = lists.some(({ lowestOffset }) => lowestOffset <= offset);

@@ -3,7 +3,7 @@
  * leaders.
  *
  * Messages that were acquired but never reached a worker use up no delivery attempt (rule Q19 in
- * docs/internals/queue-rules.md).
+ * docs/internals/queues.md).
  *
  * @module
  */
@@ -175,7 +175,7 @@ export interface QueueApi {
   take(request: TakeRequest): Promise<Taken[]>;
   /**
    * Releases the messages of a {@link take} whose response will not be sent. No delivery attempt is
-   * counted (rule Q19 in docs/internals/queue-rules.md). Never rejects: if a release fails, the
+   * counted (rule Q19 in docs/internals/queues.md). Never rejects: if a release fails, the
    * message is redelivered when its lease expires.
    */
   giveBack(

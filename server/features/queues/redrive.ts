@@ -5,7 +5,7 @@
  * The queue's persisted state tracks the dead letters that are not yet redriven: all from offset
  * `from` of the dead-letter topic on, except the offsets in `redriven`. One atomic write updates
  * these fields and makes the message available, so each dead letter is redriven once (rule O6 in
- * docs/internals/queue-rules.md).
+ * docs/internals/queues.md).
  *
  * @module
  */

@@ -36,7 +36,7 @@ export interface Loss {
   /**
    * Whether the salvage would use the chunks that were backed up while the segment was open, in
    * place of the segment's own object in the bucket. ⛔ Metadata has no digest of those chunks, so
-   * they could be forged (rule U3 in docs/internals/bucket-layout.md).
+   * they could be forged (rule U3 in docs/internals/backup.md).
    */
   readonly isUnverified: boolean;
   /** The offsets that a lost segment manifest has listed. Their messages are not lost. */

@@ -2,7 +2,7 @@
  * If a damaged range contained committed offsets or queue state, a running node may still have that
  * state in memory: the group coordinator in its offset table, or a partition leader in its queues.
  * This module has them write it to the log again, so that it isn't lost. That is rule D8 in
- * docs/internals/salvage.md.
+ * docs/internals/placement.md.
  *
  * @module
  */

@@ -51,7 +51,7 @@ export function lossText(
 /** What an operator can do about a segment in the state `unreadable`. */
 export const UNREADABLE_ADVICE =
   "Repair or reattach the disk: the segment is served again when reads succeed. " +
-  "If the disk is permanently lost, see docs/operating/runbooks/replace-node.md";
+  "If the disk is permanently lost, see docs/operating/runbooks/recovery.md#replace-a-failed-node";
 
 /** Describes the bad sectors behind a loss. Returns `null` if there are none. */
 export function readErrorsText(

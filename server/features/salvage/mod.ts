@@ -1,5 +1,6 @@
 /**
- * Salvage: the way out for a sealed segment that has no complete copy (docs/internals/salvage.md).
+ * Salvage: the way out for a sealed segment that has no complete copy
+ * (docs/internals/placement.md).
  *
  * - `salvager.ts` finds such segments, reports them, and rewrites them once an operator has
  *   accepted the loss.

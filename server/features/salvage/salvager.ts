@@ -1,6 +1,6 @@
 /**
  * Finds the sealed segments of which no replica is complete, and rewrites them from the records
- * that are left. The comments below cite rules of docs/internals/salvage.md.
+ * that are left. The comments below cite rules of docs/internals/placement.md.
  *
  * ```text
  * suspect ─► examining ─► lost ─(an operator accepts)─► salvaging ─► replaced in metadata
@@ -106,7 +106,7 @@ export class Salvager {
     this.#job = deps.jobs.register({
       name: "salvage",
       impact: "a damaged segment can't be examined or rewritten, so its consumers stay blocked",
-      advice: "See docs/operating/runbooks/lost-messages.md",
+      advice: "See docs/operating/runbooks/disks.md#lost-messages",
     });
   }
 
@@ -238,7 +238,7 @@ export class Salvager {
     const sealed = await this.#find(suspect.target);
     if (sealed === null) return dismiss(suspect);
     // ⛔ Examine the segment only while all nodes with a replica are live, because a node that is
-    // down may have the missing records (rule D1 in docs/internals/salvage.md). Only the first
+    // down may have the missing records (rule D1 in docs/internals/placement.md). Only the first
     // node in the replica list examines it. Nodes that an operator has declared lost don't count.
     const holders = this.#copies.holdersOf(sealed.segment);
     if ((holders[0] ?? nodeId) !== nodeId || !holders.every(isLive)) return dismiss(suspect);
@@ -272,7 +272,7 @@ export class Salvager {
   /**
    * The last step of a salvage in the offsets topic. Once the segment is replaced, the group
    * coordinator writes the lost records again that it still has in memory (rule D8 in
-   * docs/internals/salvage.md). Returns whether this step was due, which ends the salvage.
+   * docs/internals/placement.md). Returns whether this step was due, which ends the salvage.
    */
   async #maybeSaveAfterSwap(suspect: Suspect): Promise<boolean> {
     const { target, unsavedEnd } = suspect;
@@ -313,7 +313,7 @@ export class Salvager {
 
   /**
    * Whether the loss is one that the topic's `fsync` setting permits, and so needs no operator
-   * (rule D3 in docs/internals/salvage.md). That is so if the topic acknowledges records before
+   * (rule D3 in docs/internals/placement.md). That is so if the topic acknowledges records before
    * they are synced, and the replicas are too short but not corrupt. It is never so for a
    * rewritten segment, or if a replica's node is gone. ⛔ Call it after the replicas were read,
    * because only a read finds corruption.
@@ -350,7 +350,7 @@ export class Salvager {
    * Reads all copies of the segment to determine the loss, and writes the merged records to `log`,
    * if given. ⛔ Returns `null` if a replica's whole disk is unreadable before or after the
    * reading. The disk may come back, so its records don't count as lost (rule D7 in
-   * docs/internals/salvage.md).
+   * docs/internals/placement.md).
    */
   async #examine(suspect: Suspect, sealed: Sealed, log?: NewLog): Promise<Examined | null> {
     const before = await this.#copies.readFaultsOf(sealed);

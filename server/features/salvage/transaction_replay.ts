@@ -5,7 +5,7 @@
  * A transaction ends with a control record and a marker, and either one shows the outcome. If a
  * hole could contain both, the transactions that were open before it are *in doubt*. ⛔ Their
  * messages are hidden, unless an intact record or the seal shows what became of them (rule D4 in
- * docs/internals/salvage.md).
+ * docs/internals/placement.md).
  *
  * @module
  */

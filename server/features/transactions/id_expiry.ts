@@ -3,7 +3,8 @@
  *
  * An HTTP transaction creates one id for each idempotency key. At a high rate, these ids would fill
  * the user's memory quota long before they expire. So once they use a third of that quota, the
- * oldest ones expire early, until they use only a quarter. Each is kept for at least a minute.
+ * oldest ones expire early, until they use only a quarter. Each is kept for at least five
+ * minutes.
  *
  * @module
  */
@@ -21,7 +22,7 @@ import { earliestWallMs } from "../../replication/mod.ts";
 import { assertContained } from "../contract/mod.ts";
 
 /** Minimum time to retain the id of an HTTP request, with its idempotency key, in milliseconds. */
-const RESERVED_RETENTION_MS_MIN = 60_000;
+const RESERVED_RETENTION_MS_MIN = 300_000;
 /**
  * Delay of a new idempotency key when its share is full, in milliseconds. It is below the request
  * timeout.

@@ -191,7 +191,7 @@ export class TransactionCoordinator implements TransactionApi {
 
   constructor(deps: TransactionCoordinatorDeps) {
     this.#deps = deps;
-    const advice = "See docs/operating/runbooks/long-running-transaction.md";
+    const advice = "See docs/operating/runbooks/consumers.md#long-running-transaction";
     this.#markerJob = deps.jobs.register({
       name: "transaction-marker",
       impact: "a transaction marker can't be written, which blocks read_committed consumers",

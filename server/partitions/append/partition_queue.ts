@@ -195,7 +195,7 @@ export class PartitionQueue implements AppendListener {
    * It also sets the hint `isOldest` if the batch is known to be its producer's oldest
    * unacknowledged one. That is so if it is the retry of a rejected batch, and its sequence number
    * doesn't continue the previous batch on this connection. A leader without state for the producer
-   * can then accept it although its sequence number isn't 0 (docs/internals/producers.md).
+   * can then accept it although its sequence number isn't 0 (docs/internals/replication.md).
    *
    * @throws {UnavailableError} if the client may not have received the error of an earlier batch.
    */

@@ -1,6 +1,6 @@
 /**
  * Recognizes the retry of a batch that a leader has rejected because it has no state for the
- * producer (docs/internals/producers.md).
+ * producer (docs/internals/replication.md).
  *
  * @module
  */

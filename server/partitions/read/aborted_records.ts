@@ -1,7 +1,7 @@
 /**
  * Filters the messages of aborted transactions for `read_committed` consumers.
  *
- * docs/internals/tiered-storage.md explains folded ranges, and defines rule F5.
+ * docs/internals/backup.md explains folded ranges, and defines rule F5.
  *
  * @module
  */

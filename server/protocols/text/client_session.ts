@@ -8,7 +8,7 @@
  * memory to its buffers.
  *
  * The byte-rate quota never delays a login, only the requests after it (rule L3 in
- * docs/internals/quotas.md).
+ * docs/internals/memory.md).
  *
  * @module
  */

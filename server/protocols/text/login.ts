@@ -1,6 +1,6 @@
 /**
  * Authenticates a new text protocol client before its session serves any request.
- * docs/internals/quotas.md defines rule L3.
+ * docs/internals/memory.md defines rule L3.
  *
  * @module
  */

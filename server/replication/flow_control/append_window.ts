@@ -12,7 +12,7 @@
  *   *light*, and normally bypasses the queue.
  * - Other appends are *heavy*. They wait until the window has room, lowest finish first.
  *
- * docs/internals/flow-control.md has an example with numbers.
+ * docs/internals/replication.md has an example with numbers.
  *
  * @module
  */

@@ -10,7 +10,7 @@
  * - The *base delay* is that of the flights that met no queue, whatever their size.
  * - The *fixed delay* is that of the small ones among them: about an fsync plus a round trip.
  *
- * docs/internals/flow-control.md has the formula for the target, and an example with numbers.
+ * docs/internals/replication.md has the formula for the target, and an example with numbers.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * Flow control: a node admits only the appends that it can commit soon
- * (docs/internals/flow-control.md).
+ * (docs/internals/replication.md).
  *
  * - `delay_limit.ts` turns measured delays into a limit on the bytes in flight.
  * - `append_window.ts` queues the appends that exceed that limit, fairly by connection.

@@ -7,7 +7,7 @@
  * chunk n − 1 ended.
  *
  * The source also computes its replica's digest from the chunks. ⛔ A copy counts only if its digest
- * equals the source's (rule V1 in docs/internals/repair.md).
+ * equals the source's (rule V1 in docs/internals/placement.md).
  *
  * @module
  */
@@ -109,7 +109,7 @@ export class ChunkStreams {
     if (log.endPosition !== end) return position;
     // Flush the log's recent records from the journal to the data files (extents) first. ⛔ The
     // digest must describe the bytes in those files, not the journal's copy in memory (rule V1 in
-    // docs/internals/repair.md). If the flush fails, as on a full disk, the chunks are still
+    // docs/internals/placement.md). If the flush fails, as on a full disk, the chunks are still
     // served, but no digest is computed.
     const isInExtents = await log.syncToExtents().then(() => true, () => false);
     if (isInExtents) this.#partialDigests.set(log, { position, checksum: 0 });

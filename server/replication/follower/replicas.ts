@@ -156,7 +156,7 @@ export class Replicas {
     this.#completionJob = deps.jobs.register({
       name: "replica-completion",
       impact: "a replica of a sealed segment is incomplete or corrupt",
-      advice: "Start the nodes that are down. See docs/operating/runbooks/corrupt-data.md",
+      advice: "Start the nodes that are down. See docs/operating/runbooks/disks.md#corrupt-data",
     });
     this.tails = new KeptTails(deps);
     this.#copier = new ReplicaCopier(deps, this.tails);

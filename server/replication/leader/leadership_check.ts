@@ -1,6 +1,6 @@
 /**
  * The leadership check that a leader runs before it reports a high watermark
- * (docs/internals/partitions.md).
+ * (docs/internals/architecture.md).
  *
  * Other nodes may have just sealed the leader's segment and acknowledged messages in the next
  * segment. No clock can rule that out. A leader therefore reports the high watermark only after a

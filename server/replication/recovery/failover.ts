@@ -145,7 +145,7 @@ export class Failover {
       name: "failover",
       impact: "a partition has no leader",
       advice:
-        "Start the nodes that have its replicas. See docs/operating/runbooks/offline-partitions.md",
+        "Start the nodes that have its replicas. See docs/operating/runbooks/nodes.md#offline-partitions",
     });
   }
 

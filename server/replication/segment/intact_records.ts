@@ -1,5 +1,5 @@
 /**
- * Reads what is left of a damaged replica (docs/internals/salvage.md). A frame can hold thousands
+ * Reads what is left of a damaged replica (docs/internals/placement.md). A frame can hold thousands
  * of record batches, and each has a checksum of its own. When a frame fails its checksum, the
  * batches in it whose own checksums still match can therefore be recovered.
  *

@@ -176,7 +176,7 @@ export const INTENDED: readonly Intended[] = [
     request: "A segment limit or a duration of 0 or -1",
     kafka: "`INVALID_CONFIG`",
     walrus: "May accept it",
-    reason: "0.1.0 did. See the ranges in [Configuration](configuration.md).",
+    reason: "See the ranges in [Configuration](configuration.md).",
     matches: like(
       /\w+ error: INVALID_CONFIG, NONE/,
       sends(/"(segment.bytes|[\w.]+\.ms)","value":"(0|-1)"/),
@@ -598,7 +598,7 @@ export const INTENDED: readonly Intended[] = [
       "A transactional batch follows one that was rejected for its epoch or its transaction's state, or was never sent",
     kafka: "`OUT_OF_ORDER_SEQUENCE_NUMBER`",
     walrus:
-      "Appends it, if it is the next one or the producer's [first](../internals/producers.md#the-first-batch)",
+      "Appends it, if it is the next one or the producer's [first](../internals/replication.md#the-first-batch)",
     reason: "A rejected batch has no effect.",
     matches: like(
       /Produce error: OUT_OF_ORDER_SEQUENCE_NUMBER, NONE/,

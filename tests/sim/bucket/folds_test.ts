@@ -1,5 +1,5 @@
 /**
- * Directed tests of folded ranges (docs/internals/tiered-storage.md). A test with a rule id in its
+ * Directed tests of folded ranges (docs/internals/backup.md). A test with a rule id in its
  * name detects its planted bugs (`planted/fold_bugs.ts`). The scenario `bucket` combines folds with
  * random faults.
  *

@@ -1,5 +1,5 @@
 /**
- * An acceptance gives up nothing that still exists: rules D7 and D8 of docs/internals/salvage.md.
+ * An acceptance gives up nothing that still exists: rules D7 and D8 of docs/internals/placement.md.
  *
  * @module
  */

@@ -16,7 +16,7 @@ const DRAWN = { fraction: 0.25, lightMs: 5000 };
 // slowest node yielded as the overload began.
 const OVERLOAD_PINS = [1, 5, 5106, 21432601, 99447448];
 const SHARE_PINS = [1];
-/** A slower disk may be reported as stalled: see the limits in `docs/internals/flow-control.md`. */
+/** A slower disk may be reported as stalled: see the limits in `docs/internals/replication.md`. */
 const SLOW_DISK_BYTES_PER_SECOND = 5e6;
 
 for (const seed of new Set([...OVERLOAD_PINS, ...testSeeds(3)])) {

@@ -1,5 +1,5 @@
 /**
- * Planted bugs in fetch sessions. docs/internals/protocols.md defines the rules.
+ * Planted bugs in fetch sessions. docs/internals/architecture.md defines the rules.
  *
  * @module
  */

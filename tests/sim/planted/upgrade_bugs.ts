@@ -1,5 +1,5 @@
 /**
- * Planted bugs (`planted/bugs.ts`) for the rules in docs/internals/upgrades.md. The next build
+ * Planted bugs (`planted/bugs.ts`) for the rules in docs/internals/metadata.md. The next build
  * inherits each of them.
  *
  * @module

@@ -1,7 +1,7 @@
 /**
  * Directed tests of when a failover happens, when it doesn't, and which responses the old leader
  * may still send. Each situation covers one failure detection rule
- * (docs/internals/failure-detection.md), and has a planted bug.
+ * (docs/internals/failover.md), and has a planted bug.
  *
  * `deno run -A tests/sim/replication/failovers.ts NAME SEEDS` runs one situation with the given
  * number of seeds.

@@ -1,6 +1,6 @@
 /**
  * A careless operator, who upgrades nodes, rolls them back and finalizes at random times, while the
- * nemesis injects faults. It checks rules UP1 to UP4 of docs/internals/upgrades.md.
+ * nemesis injects faults. It checks rules UP1 to UP4 of docs/internals/metadata.md.
  *
  * @module
  */

@@ -222,7 +222,7 @@ class ZoneOutages {
 
   /**
    * Whether the links between two zones were cut three times, and neither end has restarted. Such a
-   * link counts as faulty until it has worked for 30 s (docs/internals/impaired-nodes.md).
+   * link counts as faulty until it has worked for 30 s (docs/internals/failover.md).
    */
   get #hasFlappingLinks(): boolean {
     const zones = this.#isolatedZones;

@@ -14,7 +14,7 @@ import { elementsIn, textIn } from "./xml.ts";
 export const ARCHIVES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
 
 const INTELLIGENT_TIERING = "INTELLIGENT_TIERING";
-const LIFECYCLE_ADVICE = "Add the lifecycle rule from docs/operating/buckets.md";
+const LIFECYCLE_ADVICE = "Add the lifecycle rule from docs/operating/backup.md#configure-a-bucket";
 
 /**
  * Describes the lifecycle rules that delete or archive objects under `prefix`. Empty if access is

@@ -1,6 +1,7 @@
 /**
  * S3 settings, read from environment variables first and then from the profile in `~/.aws`. A
- * setting uses the standard AWS name if there is one. docs/operating/buckets.md lists them.
+ * setting uses the standard AWS name if there is one. docs/operating/backup.md#configure-a-bucket
+ * lists them.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * Rebuilds the cluster's metadata from what is left of the survivors' Raft logs
- * (docs/internals/directory-restore.md).
+ * (docs/internals/restore.md).
  *
  * @module
  */

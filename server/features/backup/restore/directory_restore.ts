@@ -1,6 +1,6 @@
 /**
  * Restores a single-node cluster from the survivors' data directories
- * (docs/internals/directory-restore.md). They are only read: once to plan, and once to copy.
+ * (docs/internals/restore.md). They are only read: once to plan, and once to copy.
  *
  * @module
  */

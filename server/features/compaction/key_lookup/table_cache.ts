@@ -2,7 +2,7 @@
  * Keeps a node's key indexes within their memory limit, with a fair share for each user.
  *
  * A _table_ is the set of key indexes of one topic. Eviction removes the least recently used table
- * of the user that uses the most memory (rule KL5 in docs/internals/key-lookups.md). A user with
+ * of the user that uses the most memory (rule KL5 in docs/internals/compaction.md). A user with
  * less than an equal share of the memory therefore never loses a table to other users, and a user
  * without competition can use all the memory.
  *

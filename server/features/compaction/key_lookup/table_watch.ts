@@ -1,6 +1,6 @@
 /**
  * Serves requests that wait for a key's next message. All waiters on one topic share a single wait
- * for new data in its partitions (rule KL6 in docs/internals/key-lookups.md). Otherwise memory and
+ * for new data in its partitions (rule KL6 in docs/internals/compaction.md). Otherwise memory and
  * work would be proportional to waiters times partitions. New data updates the topic's key indexes
  * once, and only the partitions that have advanced are checked.
  *

@@ -1,7 +1,7 @@
 /**
  * Repairs the offsets topic after a range of it was damaged. The coordinator still has the offsets
  * and transactional ids in its table, and appends them again (rule D8 in
- * docs/internals/salvage.md).
+ * docs/internals/placement.md).
  *
  * ⛔ Commits continue meanwhile, and the latest record for a key wins. So each value is read from
  * the table at the moment of its append, and a key is postponed while another append for it is in
@@ -135,7 +135,7 @@ export class OffsetRewriter {
     }
     const id = table.transactionalIds.get(key.name);
     // ⛔ Don't rewrite a transactional id whose last record precedes lost records (`lostEnd`). It
-    // may be stale, so its producers are fenced (rule D6 in docs/internals/salvage.md). A new
+    // may be stale, so its producers are fenced (rule D6 in docs/internals/placement.md). A new
     // record would make it look current, and end that fencing.
     if (id === undefined || id.offset >= end || id.offset < lostEnd) return null;
     const { changes, name, state } = id;

@@ -1,6 +1,6 @@
 /**
  * A node's view of the offsets topic (`offset_record.ts`): committed offsets, group states and
- * transactional ids. Idle groups and ids are in temporary files (docs/internals/idle-state.md).
+ * transactional ids. Idle groups and ids are in temporary files (docs/internals/groups.md).
  *
  * @module
  */

@@ -3,7 +3,7 @@
  * amount is called its *charge*.
  *
  * Groups have one memory pool, and transactional ids another. Idle entries move to a temporary
- * file, and then need only about seven bytes of memory (docs/internals/idle-state.md). If only
+ * file, and then need only about seven bytes of memory (docs/internals/groups.md). If only
  * those bytes counted, users could store gigabytes. That would fill the disk, and a new coordinator
  * would need minutes to read the offsets topic.
  *

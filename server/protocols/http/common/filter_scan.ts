@@ -2,7 +2,7 @@
  * Applies a filter to the messages of one read without blocking the event loop.
  *
  * A small message is filtered synchronously. A large message is filtered over several event loop
- * turns, and only one request at a time may do so (rule KL7 in docs/internals/key-lookups.md).
+ * turns, and only one request at a time may do so (rule KL7 in docs/internals/compaction.md).
  *
  * @module
  */

@@ -168,7 +168,9 @@ export class MergedReader {
     return await this.#first?.take() ?? null;
   }
 
-  /** Like {@link next}, but returns `null` instead of reading. It saves two promises per message. */
+  /**
+   * Like {@link next}, but returns `null` instead of reading. It saves two promises per message.
+   */
   maybeNext(): ReadMessage | null {
     return this.#mustFill ? null : this.#first!.maybeTake();
   }

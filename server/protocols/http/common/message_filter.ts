@@ -10,6 +10,7 @@ import {
   compareDecimals,
   decimalFrom,
   ExactNumber,
+  foldCase,
   parseExactJson,
   valuesAt,
 } from "../../../../world/mod.ts";
@@ -120,11 +121,11 @@ export function filterOf(
  * console shows.
  */
 function textSearchOf(text: string): MessageFilter {
-  const folded = foldCase(text);
+  const term = foldCase(text);
   const search: TextSearch = {
-    pattern: new LinearSearch(folded),
-    needsFolding: /\P{ASCII}/u.test(folded) ? CHANGES_IN_FOLDING : FOLDS_TO_ASCII,
-    needsUnescaping: /["\\/\p{Cc}]/u.test(folded) ? /\\/ : /\\u/,
+    pattern: new LinearSearch(term),
+    needsFolding: /\P{ASCII}/u.test(term) ? CHANGES_IN_FOLDING : FOLDS_TO_ASCII,
+    needsUnescaping: /["\\/\p{Cc}]/u.test(term) ? /\\/ : /\\u/,
   };
   const isLiteral = literalMatcher(text);
   return function* ({ decoded, headers, key, value }) {
@@ -167,7 +168,7 @@ function* contains(
       : CHUNK_DECODER.decode(whole.subarray(start, end));
     const differs = shown !== stored || cut !== "" || end < whole.length ||
       needsUnescaping.test(text);
-    stored = search.scan(foldCase(text, needsFolding), stored);
+    stored = search.scan(folded(text, needsFolding), stored);
     if (differs) {
       const escaped = cut + text;
       cut = "";
@@ -176,7 +177,7 @@ function* contains(
         cut = escape;
         return "";
       });
-      shown = search.scan(foldCase(plain, needsFolding), shown);
+      shown = search.scan(folded(plain, needsFolding), shown);
     } else shown = stored;
     if (stored === search.length || shown === search.length) return true;
     if (end >= whole.length) return false;
@@ -184,15 +185,10 @@ function* contains(
   }
 }
 
-/**
- * Folds case, and composes accents. Upper case turns ß into SS. Final sigma is normalized, because
- * it depends on the next letter, which may be in the next chunk. İ would keep its dot.
- */
-export function foldCase(text: string, needsFolding: RegExp = CHANGES_IN_FOLDING): string {
+/** Like `foldCase()`, but skips the slow steps for text that doesn't need them. */
+function folded(text: string, needsFolding: RegExp): string {
   const lower = text.toLowerCase();
-  if (!needsFolding.test(lower)) return lower;
-  return lower.toUpperCase().toLowerCase().replaceAll("ς", "σ").replaceAll("i\u0307", "i")
-    .normalize();
+  return needsFolding.test(lower) ? foldCase(lower) : lower;
 }
 
 function parseCondition(text: string): (json: unknown) => boolean {

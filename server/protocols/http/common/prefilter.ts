@@ -7,8 +7,9 @@
  */
 
 import { Buffer } from "node:buffer";
+import { foldCase } from "../../../../world/mod.ts";
 import { encodingsOf } from "./bytes_literal.ts";
-import { type FilterQuery, foldCase } from "./message_filter.ts";
+import type { FilterQuery } from "./message_filter.ts";
 
 /** Number of bytes that are converted and scanned in one step, unless a message is larger. */
 const WINDOW_BYTES = 64 * 1024;

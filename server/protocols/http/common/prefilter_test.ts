@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { foldCase } from "./message_filter.ts";
+import { foldCase } from "../../../../world/mod.ts";
 import { ASCII_LOOKALIKES, Prefilter, prefilterPatternOf } from "./prefilter.ts";
 
 Deno.test("ASCII_LOOKALIKES has each character that folds to some ASCII", () => {

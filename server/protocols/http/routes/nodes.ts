@@ -306,7 +306,10 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
   const { partitions, recent, segments, topics, unhealthy: { underReplicated } } = overview;
   const problems = problemsOf({ ...overview, queriedNode: local, statuses, nodes });
   problems.push(
-    ...withRunbook("runbooks/long-running-transaction.md", await oldTransactions(broker, statuses)),
+    ...withRunbook(
+      "runbooks/consumers.md#long-running-transaction",
+      await oldTransactions(broker, statuses),
+    ),
   );
   if (overview.isRestored) problems.push(RESTORED_NOTE);
   // This note may be permanent. It comes last, because the console's header shows only the first

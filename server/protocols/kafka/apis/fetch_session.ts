@@ -2,7 +2,7 @@
  * Fetch sessions (KIP-227). An incremental request lists only the partitions whose position has
  * changed, and its response only those with records, an error or new offsets. A partition that the
  * client has read to its end is *parked*: fetches skip it until it changes, apart from spot checks
- * that detect a lost leadership (rules FS1 to FS4 in docs/internals/protocols.md).
+ * that detect a lost leadership (rules FS1 to FS4 in docs/internals/architecture.md).
  *
  * @module
  */
