@@ -71,8 +71,9 @@ export const CLUSTER_SETTINGS = defineSettings("cluster", {
   offsetsRetentionMinutes: {
     name: "offsets.retention.minutes",
     type: integer(1, 2 ** 31 - 1),
-    default: 10_080,
-    description: "Time to retain the committed offsets of a group without members, in minutes.",
+    default: 2 ** 31 - 1,
+    description: "Time to retain the committed offsets of a group without members, in minutes. " +
+      "By default, they expire only if group_bytes is nearly full, and never within a week.",
     safest: largerLimit,
     kafka: { default: "10080" },
   },
@@ -81,6 +82,13 @@ export const CLUSTER_SETTINGS = defineSettings("cluster", {
 
 /** The metadata version that introduced each cluster setting, if it isn't 1. */
 const FIRST_FORMATS: Readonly<Record<string, number>> = { "offsets.retention.minutes": 2 };
+
+const OFFSETS_RETENTION = CLUSTER_SETTINGS.offsetsRetentionMinutes.name;
+/**
+ * ⛔ The defaults with which startup values are resolved, where they differ from today's. All builds
+ * must compute the same state.
+ */
+const RESOLVING_DEFAULTS: SettingValues = { [OFFSETS_RETENTION]: "10080" };
 
 /** The cluster's values that follow from the nodes' startup values. Copy on write. */
 export interface StartupSettings {
@@ -108,8 +116,12 @@ type State = Pick<
 >;
 
 /** Returns the cluster-wide values in effect. */
-export function clusterSettingsOf({ nodeSettings, startupSettings }: State): SettingValues {
-  return { ...startupSettings.resolved, ...nodeSettings.get(ALL_NODES) };
+export function clusterSettingsOf({ nodes, nodeSettings, startupSettings }: State): SettingValues {
+  const resolved = { ...startupSettings.resolved };
+  // The default retains the most, so it applies unless each node has a value.
+  const isSetByAll = () => nodes.values().every(({ settings }) => settings?.[OFFSETS_RETENTION]);
+  if (OFFSETS_RETENTION in resolved && !isSetByAll()) delete resolved[OFFSETS_RETENTION];
+  return { ...resolved, ...nodeSettings.get(ALL_NODES) };
 }
 
 /** Returns the startup settings after a change to the nodes. */
@@ -118,7 +130,7 @@ export function resolveStartupSettings(state: State): StartupSettings {
   const agreed: Record<string, string> = {};
   for (const setting of Object.values<Setting>(CLUSTER_SETTINGS)) {
     const { name, safest } = setting;
-    const byDefault = defaultTextOf(setting);
+    const byDefault = RESOLVING_DEFAULTS[name] ?? defaultTextOf(setting);
     // ⛔ UP1: all builds must compute the same state.
     if (state.format < (FIRST_FORMATS[name] ?? 1)) continue;
     const given = Array.from(state.nodes.values(), ({ settings }) => settings?.[name]);

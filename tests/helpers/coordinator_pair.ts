@@ -52,6 +52,8 @@ export class Pair {
   /** The epoch of topic `t`. It increases when the topic is re-created. */
   topicEpoch = 1;
   topicId: string = TOPIC_ID;
+  /** The value of `offsets.retention.minutes`, in milliseconds. */
+  retentionMs: number = 7 * 24 * 3600 * 1000;
   /** The open segment and its leader. */
   #open = { number: 1, leader: 1, count: null };
   readonly #segments = [this.#open];
@@ -133,7 +135,7 @@ export class Pair {
       storageQuotas: noStorageQuotas(this.clock),
       lagProbe: { hasLag: () => false },
       initialDelayMs: () => 0,
-      retentionMs: () => 7 * 24 * 3600 * 1000,
+      retentionMs: () => this.retentionMs,
       isUsable: () => true,
       isolation: { fallbackCoordinator: null },
       takeovers: { awaitNewLeader: () => Promise.resolve() },

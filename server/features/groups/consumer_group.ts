@@ -182,6 +182,7 @@ export class ConsumerGroup implements Group {
         assignor,
         classic,
         epoch,
+        heardMs: nowMs,
         isHttp: saved.isHttp ?? false,
         subscription: subscriptions[index]!,
         partitions: new Map(partitions),
@@ -304,7 +305,7 @@ export class ConsumerGroup implements Group {
    * is durable.
    */
   heartbeat(request: ConsumerHeartbeat, reply: Reply<HeartbeatResult>, nowMs: number): void {
-    const { classic = null, epoch } = request;
+    const { classic = null, connection, epoch } = request;
     if (classic === null) validateHeartbeat(request);
     if (epoch < JOIN_EPOCH) {
       const member = this.#members.mustFind(request);
@@ -314,8 +315,10 @@ export class ConsumerGroup implements Group {
       return this.whenSaved((error) => reply(error ?? response));
     }
     const member = epoch === JOIN_EPOCH ? this.#join(request) : this.#members.mustFind(request);
-    const hasReconnected = member.epoch !== JOIN_EPOCH && request.connection !== member.connection;
-    member.connection = request.connection;
+    const hasReconnected = member.epoch !== JOIN_EPOCH && connection !== member.connection &&
+      (connection?.negotiatedMs ?? -Infinity) <= member.heardMs;
+    member.connection = connection;
+    member.heardMs = nowMs;
     // A forwarded join may arrive again much later. It must not revoke what the member has received
     // since.
     const isCurrent = epoch === JOIN_EPOCH ? !member.isHttp : this.#validateEpoch(member, request);
@@ -730,8 +733,10 @@ export class ConsumerGroup implements Group {
    * 3. The first heartbeat arrives, and looks like the confirmation.
    *
    * A member has one heartbeat in flight, so one that follows another on the same connection is
-   * current. The coordinator waits for that one. If this heartbeat has a list of partitions, a
-   * retriable error makes the member repeat it. Nobody repeats a delayed one.
+   * current. So is one on a connection that was opened after the previous heartbeat had arrived,
+   * which is the usual reconnect. The coordinator waits for such a heartbeat. If this heartbeat has
+   * a list of partitions, a retriable error makes the member repeat it. Nobody repeats a delayed
+   * one.
    *
    * ⛔ A heartbeat without a list gets no error. Java's consumer would then list its last completed
    * assignment. That omits the partitions which it is just taking over, so they would look revoked.

@@ -258,7 +258,7 @@ Deno.test("ConsumerGroup doesn't disturb a stable group at a failover", () => {
   const before = structuredClone(scene.clients);
   scene.moveOn();
   for (const who of before.keys()) {
-    assert.notEqual(typeof scene.beat(who, { connection: Symbol() }), "string");
+    assert.notEqual(typeof scene.beat(who, { connection: { negotiatedMs: -Infinity } }), "string");
     assert.deepEqual(scene.clients, before);
   }
 });
@@ -290,8 +290,8 @@ Deno.test("ConsumerGroup repeats the assignment in its response to a full heartb
 
 Deno.test("ConsumerGroup accepts a confirmation only on the connection of the last heartbeat", () => {
   const scene = new Scene();
-  const old = { connection: Symbol("old") };
-  const current = { connection: Symbol("current") };
+  const old = { connection: { negotiatedMs: -Infinity } };
+  const current = { connection: { negotiatedMs: -Infinity } };
   scene.beat("a", current);
   scene.beat("b");
   assert.equal(scene.beat("a", { ...old, owned: [] }), "possiblyDelayed");
@@ -304,10 +304,20 @@ Deno.test("ConsumerGroup accepts a confirmation only on the connection of the la
   assert.deepEqual(scene.shares(), { a: "01", b: "23" });
 });
 
+Deno.test("ConsumerGroup reconciles a member that opens a connection for each heartbeat", () => {
+  const scene = new Scene();
+  const opened = () => ({ connection: { negotiatedMs: ++scene.nowMs } });
+  const early = opened();
+  for (const who of ["a", "b", "a"]) scene.beat(who, opened());
+  assert.equal(scene.beat("a", early), "possiblyDelayed");
+  for (const who of ["a", "b"]) scene.beat(who, opened());
+  assert.deepEqual(scene.shares(), { a: "01", b: "23" });
+});
+
 Deno.test("ConsumerGroup doesn't make a member list its partitions after a quiet reconnect", () => {
   const scene = new Scene();
   for (const who of ["a", "b"]) scene.beat(who);
-  const quiet = { connection: Symbol(), owned: null };
+  const quiet = { connection: { negotiatedMs: -Infinity }, owned: null };
   const { heartbeatMs, partitions } = scene.beat("a", quiet) as HeartbeatResult;
   assert.deepEqual({ heartbeatMs, partitions }, { heartbeatMs: 500, partitions: null });
   scene.beat("a", quiet);
@@ -323,8 +333,11 @@ Deno.test("ConsumerGroup keeps a stable member whose heartbeat was delayed acros
   scene.beat("b", { topics: ["mail"] });
   scene.settle();
   scene.moveOn();
-  assert.equal(scene.beat("a", { epoch, connection: Symbol("old") }), "possiblyDelayed");
-  const current = { connection: Symbol("current") };
+  assert.equal(
+    scene.beat("a", { epoch, connection: { negotiatedMs: -Infinity } }),
+    "possiblyDelayed",
+  );
+  const current = { connection: { negotiatedMs: -Infinity } };
   for (let waitedMs = 0; waitedMs <= 2 * SESSION_MS; waitedMs += REBALANCE_MS) {
     for (const who of ["a", "b"]) assert.notEqual(scene.beat(who, current), "unknownMember");
     scene.nowMs += REBALANCE_MS;
@@ -335,9 +348,13 @@ Deno.test("ConsumerGroup keeps a stable member whose heartbeat was delayed acros
 Deno.test("ConsumerGroup doesn't take a static member's delayed join for a revocation", () => {
   const scene = new Scene();
   const join = { instanceId: "i", epoch: JOIN_EPOCH, owned: [], topics: ["logs"] };
-  scene.beat("a", { ...join, connection: Symbol("current") });
+  scene.beat("a", { ...join, connection: { negotiatedMs: -Infinity } });
   scene.beat("b");
-  const late = { ...join, rebalanceTimeoutMs: REBALANCE_MS, connection: Symbol("old") };
+  const late = {
+    ...join,
+    rebalanceTimeoutMs: REBALANCE_MS,
+    connection: { negotiatedMs: -Infinity },
+  };
   assert.equal(scene.beat("a", late), "possiblyDelayed");
   scene.beat("b");
   assert.deepEqual(scene.shares(), { a: "0123", b: "" });
@@ -365,7 +382,7 @@ Deno.test("ConsumerGroup removes a member whose heartbeats never share a connect
   const scene = new Scene();
   for (const who of ["a", "b"]) scene.beat(who);
   for (let waitedMs = 0; waitedMs < SESSION_MS + REBALANCE_MS; waitedMs += 1000) {
-    assert.equal(scene.beat("a", { connection: Symbol() }), "possiblyDelayed");
+    assert.equal(scene.beat("a", { connection: { negotiatedMs: -Infinity } }), "possiblyDelayed");
     scene.beat("b");
     scene.nowMs += 1000;
     scene.group.tick(scene.nowMs);

@@ -39,8 +39,8 @@ export interface ConsumerHeartbeat extends MemberIdentity {
    * default.
    */
   readonly isHttp?: boolean;
-  /** Identifies the Kafka connection of a ConsumerGroupHeartbeat request. */
-  readonly connection?: symbol | undefined;
+  /** The Kafka connection of a ConsumerGroupHeartbeat request. */
+  readonly connection?: HeartbeatConnection | undefined;
   /** Whether a member that uses HTTP declines the shorter session. */
   readonly hasLongSession?: boolean;
   /** Set if the request is a translated JoinGroup. */
@@ -89,4 +89,13 @@ export function validateHeartbeat(request: ConsumerHeartbeat): void {
   if (assignor === null || ASSIGNORS.some((name) => name === assignor)) return;
   const text = `unsupported assignor ${assignor}: expected one of ${ASSIGNORS.join(", ")}`;
   throw new GroupError("unsupportedAssignor", text);
+}
+
+/** Identifies a Kafka connection. */
+export interface HeartbeatConnection {
+  /**
+   * When the node answered its ApiVersions, on the monotonic clock, or -Infinity. A client waits
+   * for that response, so it has sent each heartbeat on the connection later.
+   */
+  negotiatedMs: number;
 }

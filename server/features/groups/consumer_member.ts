@@ -58,6 +58,8 @@ export interface Member extends MemberInfo {
   listedCountMin: number;
   /** The connection of the member's last heartbeat to this coordinator. */
   connection: ConsumerHeartbeat["connection"];
+  /** The time of that heartbeat, or at which this coordinator has loaded the group. */
+  heardMs: number;
   /** The assignment in the last response, or `null` if unknown. */
   lastSent: ReadonlySet<PartitionId> | null;
   expiresMs: number;
@@ -93,6 +95,7 @@ export function newMember(info: MemberInfo): Member {
     pendingRevocation: new Set(),
     listedCountMin: 0,
     connection: undefined,
+    heardMs: Infinity,
     lastSent: null,
     expiresMs: Infinity,
     revokeByMs: Infinity,

@@ -133,7 +133,11 @@ export interface Forwarding {
   /** The commit of a non-member. */
   commitGroupOffsets(group: string, commits: OffsetCommit[], owner: string): Promise<void>;
   commitAsMember(request: MemberCommit, commits: readonly OffsetCommit[]): Promise<void>;
-  heartbeat(group: string, request: ConsumerHeartbeat, caller: string): Promise<HeartbeatResult>;
+  heartbeat(
+    group: string,
+    request: Omit<ConsumerHeartbeat, "connection">,
+    caller: string,
+  ): Promise<HeartbeatResult>;
 }
 
 /** The sender of a commit. */
@@ -188,6 +192,7 @@ export class GroupCoordinator implements GroupApi {
         return loaded.group.isUnused && loaded.saveCount === 0 ? loaded.savedMs : Infinity;
       },
       onExpired: (name) => this.#removeGroup(name),
+      usedFraction: (owner) => this.quotas.usedFraction(owner),
     });
     this.quotas = new GroupQuotas({
       ...deps,

@@ -3,7 +3,7 @@ import { Pair, TOPIC_ID } from "../../../tests/helpers/coordinator_pair.ts";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { NotLeaderError, OffsetOutOfRangeError } from "../../common/mod.ts";
 import { OFFSET_BYTES } from "./offsets/mod.ts";
-import type { TopicInfo } from "../../metadata/mod.ts";
+import { CLUSTER_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 import type { JoinRequest } from "./classic_group.ts";
 import { encodeSubscription } from "./embedded_protocol.ts";
 import { NON_MEMBER } from "./group.ts";
@@ -103,6 +103,35 @@ Deno.test("GroupCoordinator expires groups that were empty for seven days", asyn
     await pair.clock.settle(coordinator.expire());
     assert.equal(await pair.clock.settle(pair.committed(1)), offset);
   }
+});
+
+Deno.test("GroupCoordinator by default expires only the longest-idle groups of a crowded quota", async () => {
+  const pair = new Pair({ groupBytes: { ann: null } });
+  pair.retentionMs = 60_000 * CLUSTER_SETTINGS.offsetsRetentionMinutes.default;
+  const [{ coordinator, table }] = pair.nodes as [Pair["nodes"][number]];
+  const offsets = [{ partition: "t", offset: 5, leaderEpoch: -1, metadata: "" }];
+  const namesAfter = async (days: number) => {
+    for (let hours = 0; hours < 24 * days; hours += 6) {
+      await pair.clock.runFor(DAY_MS / 4);
+      await pair.clock.settle(coordinator.expire());
+    }
+    return [...table.groups.values()].map(({ id }) => id).sort();
+  };
+  for (const name of ["old", "newer"]) {
+    await pair.clock.settle(coordinator.commit(name, NON_MEMBER, offsets, "ann"));
+    assert.ok((await namesAfter(30)).includes("old"));
+  }
+  const { byName } = pair.metadata.state.users;
+  const limitTo = (groupBytes: number) =>
+    byName.set("ann", {
+      ...byName.get("ann")!,
+      quota: { ...byName.get("ann")!.quota, groupBytes },
+    });
+  limitTo(table.quotas.usedBy("ann") * 1.4);
+  assert.deepEqual(await namesAfter(3), ["newer"]);
+  await pair.clock.settle(coordinator.commit("newer", NON_MEMBER, offsets, "ann"));
+  limitTo(1);
+  assert.deepEqual(await namesAfter(6), ["newer"]);
 });
 
 Deno.test("GroupCoordinator deletes a large group in several appends", async () => {

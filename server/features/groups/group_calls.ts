@@ -9,6 +9,7 @@ import {
   type OffsetChange,
   OffsetOutOfRangeError,
   type Owned,
+  type PartitionOffsets,
   PartitionRequiredError,
   type ResetTarget,
   UnknownTopicError,
@@ -136,7 +137,7 @@ export class GroupCalls implements Forwarding {
 
   async heartbeat(
     group: string,
-    request: ConsumerHeartbeat,
+    request: Omit<ConsumerHeartbeat, "connection">,
     caller: string,
   ): Promise<HeartbeatResult> {
     await this.#deps.ensureOffsetsTopic();
@@ -223,6 +224,15 @@ export class GroupCalls implements Forwarding {
     const { isDryRun, partition: index = null, to, topic } = target;
     const info = await routes.mustFindPartition(partitionName(topic, index ?? 0));
     let requested = index === null ? info.topic.partitions : [info];
+    const isListed = typeof to === "object" && "offsets" in to;
+    const offsets = new Map(
+      isListed ? to.offsets.map((each) => [each.partition, each.offset]) : [],
+    );
+    if (isListed) {
+      requested = await Promise.all(
+        offsets.keys().map((index) => routes.mustFindPartition(partitionName(topic, index))),
+      );
+    }
     if (typeof to === "object" && "offset" in to && requested.length > 1) {
       throw new PartitionRequiredError(topic, requested.length);
     }
@@ -243,7 +253,11 @@ export class GroupCalls implements Forwarding {
     }
     const found = await mapConcurrently(
       requested,
-      (each) => this.#findOffset(each, { to, from: previousOffsets.get(each.name)?.offset ?? 0 }),
+      (each) =>
+        this.#findOffset(each, {
+          to: isListed ? { offset: offsets.get(each.index)! } : to,
+          from: previousOffsets.get(each.name)?.offset ?? 0,
+        }),
       LOOKUP_LIMIT,
     );
     // Offsets that Kafka clients committed expire once the group is empty. Offsets that replace
@@ -263,7 +277,7 @@ export class GroupCalls implements Forwarding {
 
   async #findOffset(
     { name, topic }: PartitionInfo,
-    { from, to }: { from: number; to: ResetTarget["to"] },
+    { from, to }: { from: number; to: Exclude<ResetTarget["to"], PartitionOffsets> },
   ): Promise<number> {
     const { broker, routes } = this.#deps;
     const { logStartOffset: first, highWatermark: next } = await broker().listOffsets(

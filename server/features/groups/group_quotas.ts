@@ -6,7 +6,8 @@
  * The offset table, the node's copy of the offsets topic, counts the memory of committed records.
  * This module adds the groups in the coordinator's memory and the writes in flight.
  *
- * ⛔ Committed offsets are never deleted to make room (rule Y4 in docs/internals/memory.md).
+ * ⛔ Committed offsets of the last week are never deleted to make room (rule Y4 in
+ * docs/internals/memory.md).
  *
  * @module
  */
@@ -125,6 +126,15 @@ export class GroupQuotas {
   #isRemoved(owner: string): boolean {
     const { users } = this.#deps.metadata.state;
     return isUserName(owner) && !users.byName.has(owner) && !users.acls.has(owner);
+  }
+
+  /** Returns how much of its quota for new groups the owner has used, from 0 to 1 or more. */
+  usedFraction(owner: string): number {
+    const { max, total } = this.#shares;
+    const used = this.#shares.usedBy(owner);
+    return owner === ""
+      ? total / max
+      : used / Math.max(1, used + this.#capacityTo("create", owner));
   }
 
   #capacityTo(purpose: MemoryPurpose, owner: string): number {

@@ -69,8 +69,8 @@ export interface Call {
   readonly version: number;
   /** The listener that accepted the connection. It selects the advertised addresses. */
   readonly listener: number;
-  /** Identifies the connection. */
-  readonly connection: symbol;
+  /** See `HeartbeatConnection`. */
+  readonly connection: { negotiatedMs: number };
   /** The client id and the client's host. */
   readonly client: { readonly id: string; readonly host: string };
   readonly clock: Clock;

@@ -38,7 +38,8 @@ export const ApiVersions = api({
       minVersionLevel: "int16",
     }], { since: 3, tag: 2 }),
   },
-}, (_request, { supportedApis }) => {
+}, (_request, { clock, connection, supportedApis }) => {
+  if (connection.negotiatedMs === -Infinity) connection.negotiatedMs = clock.nowMs();
   return {
     errorCode: ERROR_CODES.NONE,
     apiKeys: supportedApis,
