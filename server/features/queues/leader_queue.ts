@@ -12,6 +12,7 @@
 import { Backoff, sleep, type Timer } from "../../../world/mod.ts";
 import {
   READ_BYTES_MAX,
+  RejectedError,
   SerialTasks,
   UnavailableError,
   wireMessage,
@@ -31,6 +32,7 @@ import {
   BLOCKED_REASONS,
   type PartitionQueueReport,
   type PendingMessage,
+  type RedriveOptions,
   type RedriveOutcome,
   type RedriveResult,
 } from "./queue_messages.ts";
@@ -399,10 +401,18 @@ export class LeaderQueue {
     return next;
   }
 
-  /** Drops all available and delayed messages. Resolves when that is committed. */
-  async purge(): Promise<void> {
+  /**
+   * Drops the available and delayed messages, or those before an offset. Resolves when that is
+   * committed.
+   */
+  async purge(before: number | null = null): Promise<void> {
     const { end } = this.#update();
-    this.#state.purge(end);
+    const { lists, next } = this.#state.stored;
+    // A delay list can only be dropped as a whole.
+    if (lists.length > 0 && next > (before ?? next)) {
+      throw new RejectedError("delayed jobs may have arrived since the preview: preview it again");
+    }
+    this.#state.purge(Math.min(before ?? Infinity, Math.max(end, next)));
     this.#updateMemoryUsage();
     this.#invalid.atMs = -Infinity;
     await this.#partition.commit();
@@ -576,8 +586,10 @@ export class LeaderQueue {
    * Redrives as many dead letters as possible within a short time limit. Resolves when that is
    * committed.
    */
-  redriveMessages({ mayAppend }: { mayAppend: boolean }): Promise<RedriveResult> {
-    return this.#redrive(mayAppend, (redrive) => redrive.all());
+  redriveMessages(
+    { discardsDeleted = false, mayAppend }: RedriveOptions & { mayAppend: boolean },
+  ): Promise<RedriveResult> {
+    return this.#redrive(mayAppend, (redrive) => redrive.all({ discardsDeleted }));
   }
 
   /**

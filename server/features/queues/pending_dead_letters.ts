@@ -34,6 +34,8 @@ export interface PendingDeadLetters {
   readonly deadLetters: readonly PendingDeadLetter[];
   /** The offset in that topic at which the next page starts, or `null` on the last page. */
   readonly next: number | null;
+  /** The queue's earlier dead-letter topics that still have pending dead letters. */
+  readonly earlierTopics?: string[];
 }
 
 /** A queue, its dead-letter topic, and the user that is charged for the memory of the reads. */

@@ -155,3 +155,11 @@ export interface PartitionQueueReport extends QueueNumbers {
 
 /** The values of the label `reason` in `walrus_queue_blocked`. Each has its own remedy. */
 export const BLOCKED_REASONS = ["full", "memory", "dead_letters", "delayed_messages"] as const;
+
+/** Options of a redrive of all dead letters. */
+export interface RedriveOptions {
+  /** Whether the caller may write to the source topic. Default: true. */
+  readonly mayAppend?: boolean;
+  /** Discards the dead letters that can't be delivered, instead of keeping them. Default: false. */
+  readonly discardsDeleted?: boolean;
+}

@@ -12,6 +12,8 @@ const WORKERS_MAX = 100;
 
 /** The statistics of a queue across all partitions of its topic. */
 export interface QueueReport extends QueueNumbers {
+  /** Never reused, also if the queue is created again. */
+  readonly id: number;
   readonly queue: string;
   readonly topic: string;
   readonly isShareGroup: boolean;
@@ -23,7 +25,7 @@ export interface QueueReport extends QueueNumbers {
 
 /** Sums the partition reports of a queue. `count` is the expected number of partitions. */
 export function queueReport(
-  { isShareGroup, name, topic }: QueueInfo,
+  { id, isShareGroup, name, topic }: QueueInfo,
   { count, reports }: { reports: readonly PartitionQueueReport[]; count: number },
 ): QueueReport {
   // During a leader change, both leaders may report the same partition.
@@ -37,6 +39,7 @@ export function queueReport(
   }
   const oldestMs = partitions.reduce((ms, each) => Math.min(ms, each.oldestMs ?? ms), Infinity);
   return {
+    id,
     queue: name,
     topic,
     isShareGroup,

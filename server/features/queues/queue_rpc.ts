@@ -70,7 +70,7 @@ export function serveQueues(
     acknowledge: (call) => leader.change(call, (queue) => queue.acknowledge(...call.args)),
     decide: (call) => leader.change(call, (queue) => queue.decide(...call.args)),
     discard: (call) => leader.change(call, (queue) => queue.discard(...call.args)),
-    purge: (call) => leader.change(call, (queue) => queue.purge()),
+    purge: (call) => leader.change(call, (queue) => queue.purge(...call.args)),
     releaseAll: (call) => leader.change(call, (queue) => queue.releaseAll(...call.args)),
     reset: (call) => leader.change(call, (queue) => queue.reset(...call.args)),
     redriveMessages: (call) => leader.change(call, (queue) => queue.redriveMessages(...call.args)),

@@ -7,6 +7,7 @@
 import {
   InvalidSettingError,
   OffsetOutOfRangeError,
+  type PartitionOffsets,
   UnavailableError,
   UnknownTopicError,
 } from "../../common/mod.ts";
@@ -19,7 +20,7 @@ import type { QueueReport } from "./queue_reports.ts";
  * The target of a seek. `timeMs` selects the first message at or after that Unix time, in
  * milliseconds.
  */
-export type SeekTarget = "earliest" | "latest" | { readonly offset: number } | {
+export type SeekTarget = PartitionOffsets | "earliest" | "latest" | { readonly offset: number } | {
   readonly timeMs: number;
 };
 
@@ -49,9 +50,20 @@ export function requireReports(
   throw new UnavailableError(`${unavailable} partitions of ${topic} are unavailable`);
 }
 
+/** Like {@link requireReports}, for the listed partitions. Each report gets its offset. */
+export function reportsAt(
+  queue: QueueReport,
+  { offsets }: PartitionOffsets,
+): { report: PartitionQueueReport; offset: number }[] {
+  const reports = new Map(queue.partitions.map((report) => [report.partition, report]));
+  return offsets.map(({ offset, partition }) => (
+    { offset, report: reports.get(partition) ?? requireReports(queue, partition)[0]! }
+  ));
+}
+
 /** @throws {InvalidSettingError} if the target is an offset and there are several partitions. */
 export function validateSeekTarget(to: SeekTarget, partitionCount: number): void {
-  if (typeof to === "string" || "timeMs" in to || partitionCount === 1) return;
+  if (typeof to === "string" || !("offset" in to) || partitionCount === 1) return;
   throw new InvalidSettingError(
     `seeking to an offset requires a partition: the topic has ${partitionCount} partitions`,
   );
@@ -60,7 +72,11 @@ export function validateSeekTarget(to: SeekTarget, partitionCount: number): void
 /** Resolves the target for one partition. @throws {OffsetOutOfRangeError} */
 export async function findSeekChange(
   routes: Routes,
-  { report, to, topic }: { topic: string; report: PartitionQueueReport; to: SeekTarget },
+  { report, to, topic }: {
+    topic: string;
+    report: PartitionQueueReport;
+    to: Exclude<SeekTarget, PartitionOffsets>;
+  },
 ): Promise<SeekChange> {
   const { end, partition, start: from } = report;
   const name = partitionName(topic, partition);

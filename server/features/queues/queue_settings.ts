@@ -1,7 +1,7 @@
 /**
  * Group settings: those of queues (Kafka's share groups), and two for consumer groups. They are
- * stored by group name. The defaults are Kafka's, except that four of them differ for a queue that
- * was created over HTTP.
+ * stored by group name. The defaults are Kafka's, except that every queue has dead letters. A
+ * queue that was created over HTTP also has another start, and a backoff.
  *
  * @module
  */
@@ -105,19 +105,15 @@ export const GROUP_SETTINGS = defineSettings("group", {
       (text) => /^(dlq\.[\w.-]{1,245})?$/.test(text),
     ),
     default: "",
-    description:
-      "The dead-letter topic, or empty for none. Default over HTTP: dlq.<topic>.<queue>.",
-    kafka: {
-      default: "",
-      difference: "Queues that are created over HTTP default to a topic of their own.",
-    },
+    description: "The dead-letter topic. Default: dlq.<topic>.<queue>. Empty drops failed jobs.",
+    kafka: { default: "", difference: "Each queue defaults to a topic of its own." },
   },
   copiesMessage: {
     name: DEAD_LETTER_COPY_SETTING,
     type: BOOLEAN,
-    default: false,
-    description: "Whether dead letters include a copy of the message. Default over HTTP: true.",
-    kafka: { default: "false", difference: "Queues that are created over HTTP default to true." },
+    default: true,
+    description: "Whether dead letters include a copy of the message.",
+    kafka: { default: "false" },
   },
   sessionMs: {
     name: "share.session.timeout.ms",
@@ -191,11 +187,12 @@ export class QueueSettings implements QueuePolicy {
     { overrides, random }: { overrides: SettingValues; random: Pick<Random, "nextU32"> },
   ) {
     this.overrides = overrides;
-    this.#defaults = queue.isShareGroup ? {} : {
-      [GROUP_SETTINGS.start.name]: "earliest",
-      [GROUP_SETTINGS.backoff.name]: "exponential",
+    this.#defaults = {
       [DEAD_LETTER_TOPIC_SETTING]: defaultDeadLetterTopicOf(queue),
-      [DEAD_LETTER_COPY_SETTING]: "true",
+      ...!queue.isShareGroup && {
+        [GROUP_SETTINGS.start.name]: "earliest",
+        [GROUP_SETTINGS.backoff.name]: "exponential",
+      },
     };
     this.#random = random;
     this.maxAttempts = this.valueOf(GROUP_SETTINGS.attempts);

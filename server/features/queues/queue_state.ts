@@ -452,7 +452,9 @@ export class QueueState {
       if (run.lease === null && !isLast) return [{ ...run, dateMs: 0 }];
       if (run.lease !== null) this.#ended.add(run, { holder: run.lease.holder, ending: "revoke" });
       // Count an attempt only if a worker holds the message.
-      const attempts = run.attempts - Number(run.lease === null);
+      const begun = run.attempts - Number(run.lease === null);
+      // ⛔ A release promises a redelivery, so it never uses up the last attempt.
+      const attempts = isLast ? begun : Math.min(begun, now.policy.maxAttempts - 2);
       return this.#failAttempt({ ...run, attempts }, { ...now, cause, isLast, ms: 0 });
     });
     return true;
@@ -679,7 +681,7 @@ export class QueueState {
    * not affected.
    */
   purge(end: number): void {
-    this.#change({ first: 0, end: Infinity }, (run) => isWaiting(run) ? [] : [run]);
+    this.#change({ first: 0, end }, (run) => isWaiting(run) ? [] : [run]);
     const next = Math.max(this.stored.next, end);
     Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
   }

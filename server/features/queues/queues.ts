@@ -15,6 +15,7 @@ import {
   mapConcurrently,
   OutcomeUnknownError,
   type Owned,
+  type PartitionOffsets,
   partitionsMaxForMemory,
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
@@ -41,7 +42,9 @@ import type {
   AcquireRequest,
   LocallyAcquired,
   LocalTakeRequest,
+  PartitionQueueReport,
   PendingMessage,
+  RedriveOptions,
   RedriveOutcome,
   RedriveResult,
 } from "./queue_messages.ts";
@@ -49,6 +52,7 @@ import { type QueueReport, queueReport } from "./queue_reports.ts";
 import { type ChangeEndpoint, QUEUE_RPC, serveQueues } from "./queue_rpc.ts";
 import {
   findSeekChange,
+  reportsAt,
   requireReports,
   type SeekChange,
   type SeekTarget,
@@ -204,11 +208,8 @@ export interface QueueApi {
    * effective offset.
    */
   reset(target: QueuePartition, offset: number): Promise<number>;
-  /**
-   * Redrives dead letters into this queue only. `mayAppend` means that the caller may write to the
-   * source topic.
-   */
-  redriveMessages(name: QueueName, options?: { mayAppend?: boolean }): Promise<RedriveResult>;
+  /** Redrives dead letters into this queue only. */
+  redriveMessages(name: QueueName, options?: RedriveOptions): Promise<RedriveResult>;
   /** Redrives the dead letter at one offset of the queue's dead-letter topic. */
   redriveSingle(
     name: QueueName,
@@ -223,9 +224,9 @@ export interface QueueApi {
   deadLetters(name: QueueName, options: { from: number }): Promise<PendingDeadLetters>;
   /**
    * Drops all available and delayed messages, and returns their initial count. Acquired messages
-   * are not affected.
+   * are not affected. With `before`, neither are other partitions and later offsets.
    */
-  purge(name: QueueName): Promise<number>;
+  purge(name: QueueName, before?: PartitionOffsets): Promise<number>;
   /**
    * Moves the queue to a new offset in one partition, or in all if `partition` is `null`. Messages
    * before that offset count as finished, the others are delivered as new, and all leases end.
@@ -522,12 +523,18 @@ export class Queues implements QueueApi {
     return this.#change(target, this.#rpc.reset, [offset]);
   }
 
-  async redriveMessages(name: QueueName, { mayAppend = true } = {}): Promise<RedriveResult> {
+  async redriveMessages(
+    name: QueueName,
+    { discardsDeleted = false, mayAppend = true } = {},
+  ): Promise<RedriveResult> {
     const reports = requireReports(await this.#reportOf(name), null);
     const results = await mapConcurrently(
       reports.filter(({ deadLetters }) => deadLetters > 0),
       ({ partition }) =>
-        this.#change({ ...name, partition }, this.#rpc.redriveMessages, [{ mayAppend }]),
+        this.#change({ ...name, partition }, this.#rpc.redriveMessages, [{
+          discardsDeleted,
+          mayAppend,
+        }]),
       PARTITION_LIMIT,
     );
     const sum = (key: keyof RedriveResult) => results.reduce((total, some) => total + some[key], 0);
@@ -575,7 +582,10 @@ export class Queues implements QueueApi {
     const search = await this.#deadLetterSearchOf(name);
     const report = await this.#reportOf(name);
     requireReports(report, null);
-    return await listPendingDeadLetters(this.#deps.routes, { ...search, report, from });
+    const page = await listPendingDeadLetters(this.#deps.routes, { ...search, report, from });
+    const ranges = report.partitions.flatMap(({ deadLetterRanges }) => deadLetterRanges);
+    const earlier = new Set(ranges.map(({ topic }) => topic).filter((each) => each !== page.topic));
+    return { ...page, ...earlier.size > 0 && { earlierTopics: [...earlier] } };
   }
 
   async #deadLetterSearchOf(name: QueueName): Promise<DeadLetterSearch> {
@@ -584,25 +594,37 @@ export class Queues implements QueueApi {
     return { queue, topic, quotaOwner: name.owner ?? "" };
   }
 
-  async purge(name: QueueName): Promise<number> {
-    const reports = requireReports(await this.#reportOf(name), null)
-      .filter(({ end, start }) => start < end);
+  async purge(name: QueueName, before?: PartitionOffsets): Promise<number> {
+    const queue = await this.#reportOf(name);
+    const all: { report: PartitionQueueReport; offset: number | null }[] = before
+      ? reportsAt(queue, before)
+      : requireReports(queue, null).map((report) => ({ report, offset: null }));
+    const targets = all.filter(({ report }) => report.start < report.end);
     await this.#changeAll(
-      reports,
-      ({ partition }) => this.#change({ ...name, partition }, this.#rpc.purge, []),
+      targets,
+      ({ offset, report: { partition } }) =>
+        this.#change({ ...name, partition }, this.#rpc.purge, [offset]),
     );
-    return reports.reduce((sum, { delayed, available }) => sum + available + delayed, 0);
+    return targets.reduce(
+      (sum, { offset, report: { available, delayed, end } }) =>
+        sum + Math.max(0, available + delayed - Math.max(0, end - (offset ?? end))),
+      0,
+    );
   }
 
   async seek(
     name: QueueName,
     { isDryRun, partition, to }: { to: SeekTarget; partition: number | null; isDryRun: boolean },
   ): Promise<SeekChange[]> {
-    const reports = requireReports(await this.#reportOf(name), partition);
-    validateSeekTarget(to, reports.length);
+    const queue = await this.#reportOf(name);
+    const targets: Omit<Parameters<typeof findSeekChange>[1], "topic">[] =
+      typeof to === "object" && "offsets" in to
+        ? reportsAt(queue, to).map(({ offset, report }) => ({ report, to: { offset } }))
+        : requireReports(queue, partition).map((report) => ({ report, to }));
+    validateSeekTarget(to, targets.length);
     const changes = await mapConcurrently(
-      reports,
-      (report) => findSeekChange(this.#deps.routes, { topic: name.topic, report, to }),
+      targets,
+      (target) => findSeekChange(this.#deps.routes, { topic: name.topic, ...target }),
       PARTITION_LIMIT,
     );
     if (isDryRun) return changes;

@@ -43,6 +43,28 @@ export function pendingCountOf(ranges: readonly DeadLetterRange[]): number {
   return ranges.reduce((sum, { count }) => sum + Math.max(count, 1), 0);
 }
 
+/** From where some dead letters can be delivered. */
+interface Sources {
+  /** Those whose original message was deleted. */
+  readonly gone: readonly FoundDeadLetter[];
+  /** Those of `gone` whose copies were appended to the source partition. */
+  readonly copies: readonly FoundDeadLetter[];
+  /** The offset of the first dead letter that wasn't examined, if there is one. */
+  readonly end: number | undefined;
+}
+
+/** The state of a redrive of all dead letters. */
+interface Progress {
+  redriven: number;
+  deleted: number;
+  readonly discardsDeleted: boolean;
+  /**
+   * For each topic with a dead letter that stays pending: the offset of the next read, or Infinity
+   * at its end.
+   */
+  readonly cursors: Map<string, number>;
+}
+
 /**
  * Executes one redrive request. `LeaderQueue` creates it, and commits the state record afterwards.
  */
@@ -67,18 +89,28 @@ export class Redrive {
     this.#deadlineMs = partition.deps.clock.nowMs() + REDRIVE_MS;
   }
 
-  /** Redrives dead letters until the time limit is reached or the queue has no capacity. */
-  async all(): Promise<RedriveResult> {
+  /**
+   * Redrives dead letters until the time limit is reached or the queue has no capacity. One that
+   * can't be delivered stays pending, unless `discardsDeleted` is set.
+   *
+   * @throws {RejectedError} if such a dead letter blocks the others, at {@link REDRIVEN_MAX}.
+   */
+  async all({ discardsDeleted }: { discardsDeleted: boolean }): Promise<RedriveResult> {
     const { stored } = this.#state;
-    const result = { redriven: 0, deleted: 0, remaining: 0 };
+    const progress: Progress = { redriven: 0, deleted: 0, discardsDeleted, cursors: new Map() };
     try {
-      await this.#repeat((reads) =>
-        stored.deadLetterRanges.length > 0 && this.#redriveBatch(reads, result)
-      );
+      await this.#repeat((reads) => {
+        const range = stored.deadLetterRanges.find(({ topic }) =>
+          progress.cursors.get(topic) !== Infinity
+        );
+        return range !== undefined && this.#redriveBatch(reads, range, progress);
+      });
     } catch (error) {
-      if (result.redriven + result.deleted === 0) throw error;
+      if (progress.redriven + (discardsDeleted ? progress.deleted : 0) === 0) throw error;
     }
-    return { ...result, remaining: pendingCountOf(stored.deadLetterRanges) };
+    const { deleted, redriven } = progress;
+    const pending = pendingCountOf(stored.deadLetterRanges);
+    return { redriven, deleted, remaining: Math.max(0, pending - (discardsDeleted ? 0 : deleted)) };
   }
 
   /**
@@ -175,38 +207,56 @@ export class Redrive {
 
   async #redriveBatch(
     reads: DeadLetterReads,
-    result: { redriven: number; deleted: number },
+    range: DeadLetterRange,
+    progress: Progress,
   ): Promise<boolean> {
-    const state = this.#state;
-    const all = state.stored.deadLetterRanges;
-    const range = all[0]!;
-    const { end, deadLetters, next, stable } = await this.#readPending(reads, range);
+    const { stored } = this.#state;
+    const all = stored.deadLetterRanges;
+    const cursor = progress.cursors.get(range.topic);
+    const { end, deadLetters, next, stable } = await this.#readPending(reads, {
+      ...range,
+      from: Math.max(range.from, cursor ?? 0),
+    });
     const { first } = this.#partition.readableRange();
-    const copies = await this.#appendCopies(deadLetters, first);
-    if (copies === null) return false;
+    const sources = await this.#prepare(reads, { deadLetters, first });
+    if (sources === null) return false;
     // Retry if a concurrent redrive, a new dead letter or a deletion has changed the state.
-    if (
-      state.stored.deadLetterRanges !== all || this.#partition.readableRange().first > first
-    ) {
+    if (stored.deadLetterRanges !== all || this.#partition.readableRange().first > first) {
       return true;
     }
-    let { count } = range;
-    let from = end;
-    for (const deadLetter of deadLetters) {
-      const outcome = this.#restore(deadLetter, { copies, first });
+    let { count, redriven } = range;
+    /** The oldest dead letter that stays pending. Later ones are redriven out of order. */
+    let keptFrom = cursor === undefined ? null : range.from;
+    let at = sources.end ?? end;
+    let isBlocked = false;
+    for (const deadLetter of deadLetters.filter((each) => each.deadLetterOffset < at)) {
+      const { deadLetterOffset } = deadLetter;
+      isBlocked = keptFrom !== null &&
+        redriven.filter((each) => each > keptFrom!).length >= REDRIVEN_MAX;
+      const outcome = isBlocked ? "later" : this.#restore(deadLetter, sources);
       if (outcome === "later") {
-        from = deadLetter.deadLetterOffset;
+        at = deadLetterOffset;
         break;
       }
-      if (outcome !== "needless") result[outcome === "done" ? "redriven" : "deleted"]++;
-      count = Math.max(0, count - 1);
+      if (outcome !== "needless") progress[outcome === "done" ? "redriven" : "deleted"]++;
+      if (outcome === "deleted" && !progress.discardsDeleted) keptFrom ??= deadLetterOffset;
+      else {
+        if (keptFrom !== null) redriven = [...redriven, deadLetterOffset];
+        count = Math.max(0, count - 1);
+      }
     }
     // Dead letters may be duplicated or deleted, so `count` is unreliable. The redrive is complete
     // only when it has read to the end of the dead-letter topic.
-    const isAtEnd = from >= next;
-    if (isAtEnd) result.deleted += count;
-    this.#replace(range, isAtEnd ? null : { ...range, from, count });
-    return isAtEnd || (from === end && from < stable);
+    const isAtEnd = at >= next;
+    if (keptFrom !== null) progress.cursors.set(range.topic, isAtEnd ? Infinity : at);
+    else if (isAtEnd) progress.deleted += count;
+    const isDone = isAtEnd && keptFrom === null;
+    this.#replace(range, isDone ? null : { ...range, from: keptFrom ?? at, count, redriven });
+    if (!isBlocked) return isAtEnd || (at === (sources.end ?? end) && at < stable);
+    throw new RejectedError(
+      `dead letter ${keptFrom} can't be redriven, because its message was deleted, and it holds up ` +
+        "the later ones: discard it, or redrive with --discard-deleted (discardDeleted=true)",
+    );
   }
 
   async #redriveOne(
@@ -218,20 +268,22 @@ export class Redrive {
     const { deadLetters: [deadLetter] } = await findDeadLetters(reads, this.#source, query);
     if (deadLetter === undefined) return "unknown";
     const { first } = this.#partition.readableRange();
-    const copies = await this.#appendCopies([deadLetter], first);
+    const sources = await this.#prepare(reads, { deadLetters: [deadLetter], first });
     const range = this.#pendingRangeOf(topic, deadLetterOffset);
     if (range === undefined) return "unknown"; // a concurrent call has redriven it
-    const outcome = copies === null || this.#partition.readableRange().first > first
+    const outcome = sources === null || sources.end !== undefined ||
+        this.#partition.readableRange().first > first
       ? "later"
-      : this.#restore(deadLetter, { copies, first });
+      : this.#restore(deadLetter, sources);
     if (outcome === "later") {
       throw new UnavailableError(
         `queue ${this.#source.queue.name} has no capacity for the redriven message in ` +
           `${this.#partition.name}: retry`,
       );
     }
+    if (outcome === "deleted") return outcome;
     this.#remove(range, deadLetterOffset);
-    return outcome === "deleted" ? outcome : "done";
+    return "done";
   }
 
   #remove(range: DeadLetterRange, deadLetterOffset: number): void {
@@ -296,20 +348,43 @@ export class Redrive {
   }
 
   /**
-   * Redrives the dead letters whose original message was deleted, because it lies below the log
-   * start offset `first`. If a dead letter contains a copy of its message, the copy is appended to
-   * the source partition, unless that topic is compacted. Returns the dead letters whose copies
-   * were committed, or `null` if the caller's storage quota is exhausted.
+   * Finds out which dead letters have lost their original messages, and appends their copies.
+   * `first` is the log start offset. Returns `null` if the caller's storage quota is exhausted.
    */
-  async #appendCopies(
-    deadLetters: readonly FoundDeadLetter[],
-    first: number,
-  ): Promise<FoundDeadLetter[] | null> {
+  async #prepare(
+    reads: DeadLetterReads,
+    { deadLetters, first }: { deadLetters: readonly FoundDeadLetter[]; first: number },
+  ): Promise<Sources | null> {
+    const { deps, name } = this.#partition;
+    // Compaction may have removed any message, and only a read shows that.
+    const mayHaveGaps = (deps.routes.partitionNow(name)?.compaction.generation ?? 0) > 0;
+    const gone: FoundDeadLetter[] = [];
+    let end: number | undefined;
+    for (const [index, deadLetter] of deadLetters.entries()) {
+      const { deadLetterOffset, offset } = deadLetter;
+      if (offset < first) gone.push(deadLetter);
+      if (offset < first || !mayHaveGaps || offset >= this.#state.stored.next) continue;
+      const read = index > 0 && reads.isFull ? null : await reads.read(name, [offset]);
+      if (read === null || read.end === offset) {
+        end = deadLetterOffset;
+        break;
+      }
+      if (read.messages.length === 0) gone.push(deadLetter);
+    }
+    const copies = await this.#appendCopies(gone);
+    return copies && { copies, end, gone };
+  }
+
+  /**
+   * Redrives dead letters whose original message was deleted. If a dead letter contains a copy of
+   * its message, the copy is appended to the source partition, unless that topic is compacted.
+   * Returns the dead letters whose copies were committed, or `null` if the caller's storage quota
+   * is exhausted.
+   */
+  async #appendCopies(deadLetters: readonly FoundDeadLetter[]): Promise<FoundDeadLetter[] | null> {
     const { deps, topic } = this.#partition;
     // ⛔ Skip compacted topics, where the old value would overwrite a newer one.
-    const deleted = deadLetters.filter(({ copy, offset }) =>
-      offset < first && copy && !isCompacted(topic)
-    );
+    const deleted = deadLetters.filter(({ copy }) => copy && !isCompacted(topic));
     if (deleted.length === 0) return [];
     if (!this.#mayAppend) {
       throw new ForbiddenError(
@@ -325,11 +400,8 @@ export class Redrive {
     return deleted.filter((_, index) => isAppended[index]);
   }
 
-  #restore(
-    deadLetter: FoundDeadLetter,
-    { copies, first }: { copies: FoundDeadLetter[]; first: number },
-  ) {
-    if (deadLetter.offset >= first) return this.#state.restore(deadLetter.offset);
+  #restore(deadLetter: FoundDeadLetter, { copies, gone }: Sources) {
+    if (!gone.includes(deadLetter)) return this.#state.restore(deadLetter.offset);
     return copies.includes(deadLetter) ? "done" : "deleted";
   }
 

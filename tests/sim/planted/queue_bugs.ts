@@ -347,8 +347,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "A purge and a seek keep",
     of: OPERATIONS_TEST,
     file: STATE,
-    from: "Infinity }, (run) => isWaiting(run) ? [] : [run]);",
-    to: "Infinity }, (run) => run.lease === null ? [] : [run]);",
+    from: "end }, (run) => isWaiting(run) ? [] : [run]);",
+    to: "end }, (run) => run.lease === null ? [] : [run]);",
   }),
   seekIsNotStored: tested("O8: a seek is committed before its response", {
     name: "replays or skips",

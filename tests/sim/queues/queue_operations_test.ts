@@ -9,6 +9,7 @@ import assert from "node:assert/strict";
 import { REDRIVEN_MAX } from "../../../server/features/queues/mod.ts";
 import type { DeadLetterPage } from "../../../server/protocols/http/api.ts";
 import { sendHttp } from "../clients/http_client.ts";
+import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "../directed_cluster.ts";
 import { QUEUE, setUp as setUpQueues } from "./directed.ts";
 
 const upTo = (end: number, first = 0) => Array.from({ length: end - first }, (_, at) => first + at);
@@ -202,5 +203,45 @@ Deno.test("A dead letter in a new dead-letter topic is pending, even at the offs
   await wait(5000);
   assert.equal((await send("POST", "/redrive")).json.redriven, 2);
   assert.deepEqual(await take("c"), [1, 3]);
+  finish();
+});
+
+Deno.test("A redrive keeps a dead letter whose message compaction has removed", async () => {
+  const { clock, deadLetters, finish, partition, put, redriveMessages, say, send, take, wait } =
+    await setUp(
+      "compacted redrive",
+      "cleanup.policy=compact min.cleanable.dirty.ratio=0",
+    );
+  for (const key of ["replaced", "kept"]) await put(1, key);
+  assert.deepEqual(await take("a", 2), [0, 1]);
+  assert.ok(await say("a", "reject", 0, 2));
+  await wait(5000);
+  await put(1, "replaced");
+  await put(2 * ENTRIES_PER_SEGMENT);
+  await clock.runUntil(() => partition().compaction.cleanedBefore >= 3, { maxMs: STEP_MS_MAX });
+  assert.equal((await redriveMessages(0)).status, 410);
+  assert.deepEqual((await send("POST", "/redrive")).json, {
+    redriven: 1,
+    deleted: 1,
+    remaining: 0,
+  });
+  assert.deepEqual(await take("a", 1), [1]);
+  assert.deepEqual((await deadLetters()).deadLetters.map(({ offset }) => offset), [0]);
+  await send("POST", "/redrive?discardDeleted=true");
+  assert.deepEqual((await deadLetters()).deadLetters, []);
+  finish();
+});
+
+Deno.test("An operator's release redelivers a job on its last attempt", async () => {
+  const { call, finish, put, report, say, send, take } = await setUp("last release");
+  await call(({ queues }) => queues.configure("q", { "share.delivery.count.limit": "2" }));
+  await put(1);
+  assert.deepEqual(await take("a", 1), [0]);
+  assert.equal((await send("POST", "/jobs/0/0/release")).status, 204);
+  assert.deepEqual(await take("a", 1), [0]);
+  assert.equal((await send("POST", "/jobs/0/0/release")).status, 204);
+  assert.deepEqual(await take("a", 1), [0]);
+  assert.ok(await say("a", "accept", 0));
+  assert.equal((await report()).deadLetters, 0);
   finish();
 });
