@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
-import type { Topic } from "../../server/protocols/http/api.ts";
+import type { Group, Queue, Topic } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../../tests/helpers/client/mod.ts";
 import { fake } from "../../tests/helpers/fake.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
@@ -8,8 +8,15 @@ import { FailureError, type Output, painterFor } from "../common/mod.ts";
 import type { ShellDeps } from "./parts.ts";
 import { shellCommands } from "./shell_commands.ts";
 
-/** Runs a command as on a terminal, and declines. Returns the question, or "" if there was none. */
-async function questionOf(client: WalrusClient, line: string): Promise<string> {
+/**
+ * Runs a command as on a terminal. It declines, or else confirms after `meanwhile`. Returns the
+ * question, or "" if there was none.
+ */
+async function questionOf(
+  client: WalrusClient,
+  line: string,
+  meanwhile?: () => Promise<unknown>,
+): Promise<string> {
   let asked = "";
   const commands = shellCommands(fake<ShellDeps>({
     output: fake<Output>({ out() {}, paint: painterFor(false) }),
@@ -19,9 +26,10 @@ async function questionOf(client: WalrusClient, line: string): Promise<string> {
     withClient: async (action) => {
       await action(client);
     },
-    confirm(question) {
+    async confirm(question) {
       asked += question;
-      return Promise.resolve(false);
+      await meanwhile?.();
+      return meanwhile !== undefined;
     },
   }));
   const [name, ...words] = line.split(" ");
@@ -49,7 +57,7 @@ Deno.test("walrus cli says how many messages a command would delete, and asks fi
   assert.match(await ask("register t --partitions 2"), /increases to 2/);
   assert.equal(
     await ask("topics trim t 2"),
-    "The queue q loses up to 2 unfinished messages. Delete 2 messages of t?",
+    "The queue q loses up to 2 unfinished messages. Delete up to 2 messages of t?",
   );
   await client.http("POST /v1/groups/g/reset", { topic: "t", offset: 2 });
   assert.doesNotMatch(await ask("topics trim t 2"), /group/);
@@ -65,6 +73,38 @@ Deno.test("walrus cli says how many messages a command would delete, and asks fi
 
   assert.match(await ask("topics trim t 1 --yes"), /^The queue q [^?]*$/);
   assert.match(await ask("register t --partitions 2 --yes"), /increases to 2[^?]*$/);
-  assert.match(await ask("topics trim t/0 2"), /Delete 1 message /);
+  assert.match(await ask("topics trim t/0 2"), /Delete up to 1 message /);
   assert.match(await ask("topics alter t --config retention.ms=7 --yes"), /queue q loses[^?]*$/);
+});
+
+Deno.test("walrus cli applies what its prompt showed, or nothing", async () => {
+  await using node = await startTestNode();
+  await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
+  const produce = () => client.produce("t", ["a", "b", "c"]);
+  const refused = (line: string, meanwhile: () => Promise<unknown>) =>
+    assert.rejects(questionOf(client, line, meanwhile), /nothing was done/, line);
+  for (const line of ["register t", "queues set t q"]) await questionOf(client, line);
+  await produce();
+  for (const line of ["queues purge t q", "queues seek t q --to latest"]) {
+    await questionOf(client, line, produce);
+    assert.equal((await client.http<Queue>("GET /v1/topics/t/queues/q")).available, 3, line);
+  }
+  for (const line of ["purge t q", "seek t q --to 0", "discard t q", "delete t q"]) {
+    await refused(`queues ${line}`, async () => {
+      await client.http("DELETE /v1/topics/t/queues/q");
+      await questionOf(client, "queues set t q");
+    });
+  }
+  const commit = (offset: number) => client.http("POST /v1/groups/g/reset", { topic: "t", offset });
+  await commit(1);
+  await refused("groups delete g", () => commit(2));
+  await questionOf(client, "groups delete --pattern *", () => commit(3));
+  assert.equal((await client.http<Group>("GET /v1/groups/g")).lag, 6);
+  for (const line of ["topics alter t", "register t"]) {
+    await refused(`${line} --config retention.ms=7`, async () => {
+      await client.http("DELETE /v1/topics/t");
+      await client.register("t");
+      await produce();
+    });
+  }
 });

@@ -13,6 +13,7 @@ import { countText, isoTimeText, NONE } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { listOf } from "./lists.ts";
 import {
+  ifUnchanged,
   type NounFlags,
   partitionOrTopic,
   printOk,
@@ -175,9 +176,11 @@ async function deleteMatching(
     idleFor === undefined || (committedTime && nowMs - Date.parse(committedTime) > idleFor);
   // Each page scans all groups, so let the node filter by the longest literal part.
   const [search] = pattern.split("*").sort((a, b) => b.length - a.length);
-  const groups = (await listOf(client, "groups", { search })).filter((group) =>
-    group.memberCount === 0 && regex.test(group.name) && isIdle(group)
-  );
+  const find = async () =>
+    (await listOf(client, "groups", { search })).filter((group) =>
+      group.memberCount === 0 && regex.test(group.name) && isIdle(group)
+    );
+  let groups = await find();
   if (dryRun) {
     return printTable(deps, { groups }, { table: (_, columns) => groupsTable(groups, columns) });
   }
@@ -186,6 +189,9 @@ async function deleteMatching(
     const groupCount = counted(groups.length, "group");
     const question = `Delete ${groupCount}, such as ${example}, with all committed offsets?`;
     await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted." });
+    // Spare the groups that have committed while the prompt was open.
+    const times = new Map(groups.map(({ committedTime, name }) => [name, committedTime]));
+    groups = (await find()).filter(({ committedTime, name }) => times.get(name) === committedTime);
   }
   const deleted = await mapConcurrently(
     groups,
@@ -236,14 +242,18 @@ function deleteCommand(deps: ShellDeps): Command {
     })
     .clientAction(async (client, group: string | undefined, flags: DeleteFlags) => {
       if (group === undefined) return await deleteMatching(deps, client, flags);
-      const { yes } = flags;
-      if (!yes && deps.confirm !== null) {
-        const { partitionCount } = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
-        const offsets = `committed offsets for ${counted(partitionCount, "partition")}`;
-        const question = `Delete ${printableText(group)} and its ${offsets}?`;
-        await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted." });
-      }
-      await client.http(`DELETE ${pathOf(group)}`);
+      let shown: GroupDetails | undefined;
+      const question = async () => {
+        shown = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
+        const offsets = `committed offsets for ${counted(shown.partitionCount, "partition")}`;
+        return `Delete ${printableText(group)} and its ${offsets}?`;
+      };
+      await requireConfirmation(deps, {
+        question,
+        cancelMessage: "Nothing was deleted.",
+        yes: flags.yes,
+      });
+      await client.http(`DELETE ${pathOf(group)}`, undefined, ifUnchanged(shown));
       printOk(deps.output);
     });
 }

@@ -214,3 +214,11 @@ export async function requireConfirmation(
   const text = typeof question === "string" ? question : await question();
   if (text !== null && !await confirm(text)) throw new FailureError(cancelMessage);
 }
+
+/**
+ * Returns the options of a request that the node refuses if the object has changed since a prompt
+ * showed it. Without a prompt, there is no `shown` and no condition.
+ */
+export function ifUnchanged(shown?: { version?: string }): { headers: Record<string, string> } {
+  return { headers: shown?.version === undefined ? {} : { "if-match": shown.version } };
+}

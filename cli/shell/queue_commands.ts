@@ -8,9 +8,11 @@ import { type Command, InvalidArgumentError } from "commander";
 import { splitPartition } from "../../wire/mod.ts";
 import {
   messageCountText,
+  movesText,
+  offsetsOf,
   purgedCountOf,
-  skippedCountOf,
-  unacknowledgedCountOf,
+  purgeOffsetsOf,
+  queueLossText,
 } from "../../server/common/message_count.ts";
 import type {
   DeadLetterPage,
@@ -28,6 +30,7 @@ import { alignedTable } from "./table.ts";
 import { jobCommands, queuePath } from "./job_commands.ts";
 import { listOf } from "./lists.ts";
 import {
+  ifUnchanged,
   type JsonFlag,
   type NounFlags,
   partitionOrTopic,
@@ -167,14 +170,20 @@ function purgeCommand(deps: ShellDeps): Command {
   }).argument("<topic>").argument("<queue>")
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
+      let shown: QueueDetails | undefined;
       const question = async () => {
-        const purged = purgedCountOf(await client.http(`GET ${queuePath([topic, queue])}`));
+        shown = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
+        const purged = purgedCountOf(shown);
         const count = messageCountText(purged, "available or delayed message");
         return purged.count === 0 ? null : `Discard ${count} of ${printableText(queue)}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was purged.", yes });
       const path = queuePath([topic, queue, "purge"]);
-      const { purged } = await client.http<QueuePurge>(`POST ${path}`);
+      const { purged } = await client.http<QueuePurge>(
+        `POST ${path}`,
+        shown && { offsets: purgeOffsetsOf(shown) },
+        ifUnchanged(shown),
+      );
       printOk(deps.output, ` ${counted(purged, "message")} purged`);
     });
 }
@@ -204,18 +213,20 @@ function seekCommand(deps: ShellDeps): Command {
       const { dryRun = false, json, to, yes } = flags;
       const { partition, topic } = splitPartition(name)!;
       const path = queuePath([topic, queue, "seek"]);
-      const body = { ...to, partition: partition ?? undefined, dryRun };
+      let body: object = { ...to, partition: partition ?? undefined, dryRun };
+      let shown: QueueDetails | undefined;
       const question = async () => {
-        const preview = await client.http<QueueChanges>(`POST ${path}`, {
+        shown = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
+        const { changes } = await client.http<QueueChanges>(`POST ${path}`, {
           ...body,
           dryRun: true,
         });
-        const count = messageCountText(skippedCountOf(preview.changes));
+        body = { offsets: offsetsOf(changes) };
         const label = printableText(queue);
-        return `This skips ${count}. Reset the offsets of ${label} and revoke all its leases?`;
+        return `${movesText(changes)} Reset the offsets of ${label} and revoke all its leases?`;
       };
       await requireConfirmation(deps, { question, yes: yes || dryRun });
-      const { changes } = await client.http<QueueChanges>(`POST ${path}`, body);
+      const { changes } = await client.http<QueueChanges>(`POST ${path}`, body, ifUnchanged(shown));
       const rows = changes.map((change) => ({ ...change, topic }));
       printTable(deps, { changes }, {
         json,
@@ -259,6 +270,9 @@ function deadLettersCommand(deps: ShellDeps): Command {
         const table = (_: unknown, columns?: number) =>
           alignedTable([...counts, "time", "reason"], rows, { columns, right: counts });
         printTable(deps, page, { json, table });
+        for (const earlier of (page.earlierTopics ?? []).map(printableText)) {
+          deps.warn(`Those in ${earlier}, an earlier dead-letter topic, are not listed.`);
+        }
         if (page.next !== null) deps.warn(`For the next page, add --after ${Number(page.next)}`);
       },
     );
@@ -276,17 +290,24 @@ function discardCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(
       async (client, topic: string, queue: string, id: number | undefined, { yes }: YesFlag) => {
-        let limit: number | undefined;
+        let shown: QueueDetails | undefined;
         const question = async () => {
-          if (id !== undefined) return `Discard dead letter ${id} of ${queue}?`;
-          const details = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
-          limit = Number(details.deadLetters);
-          return `Discard ${counted(limit, "dead letter")} of ${queue}?`;
+          shown = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
+          const subject = id === undefined
+            ? counted(Number(shown.deadLetters), "dead letter")
+            : `dead letter ${id}`;
+          return `Discard ${subject} of ${printableText(queue)}?`;
         };
         await requireConfirmation(deps, { question, cancelMessage: "Nothing was discarded.", yes });
         const one = id === undefined ? [] : ["dead-letters", id];
-        const path = queuePath([topic, queue, ...one, "discard"], { limit });
-        const { discarded } = await client.http<QueueDiscard>(`POST ${path}`);
+        const path = queuePath([topic, queue, ...one, "discard"], {
+          limit: id === undefined ? shown?.deadLetters : undefined,
+        });
+        const { discarded } = await client.http<QueueDiscard>(
+          `POST ${path}`,
+          undefined,
+          ifUnchanged(shown),
+        );
         printOk(deps.output, ` ${counted(Number(discarded), "dead letter")} discarded`);
       },
     );
@@ -296,15 +317,25 @@ function redriveCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "redrive",
     summary: "Make dead-lettered messages available again.",
-    note: "Only this queue redelivers them. Their delivery count is reset.",
+    note: "This queue redelivers them, and their delivery count is reset. If the topic no\n" +
+      "longer has a message, its copy is appended, which all consumers receive.",
     examples: ["queues redrive mails senders", "queues redrive mails senders 17"],
   }).argument("<topic>").argument("<queue>")
     .argument("[id]", "redrive only this dead letter (see dead-letters)", deadLetterOffset)
+    .option("--discard-deleted", "discard the dead letters that can't be delivered")
     .option("--json", "print JSON")
     .clientAction(
-      async (client, topic: string, queue: string, id: number | undefined, { json }: JsonFlag) => {
+      async (
+        client,
+        topic: string,
+        queue: string,
+        id: number | undefined,
+        { discardDeleted, json }: JsonFlag & { discardDeleted?: true },
+      ) => {
         const one = id === undefined ? [] : ["dead-letters", id];
-        const path = queuePath([topic, queue, ...one, "redrive"]);
+        const path = queuePath([topic, queue, ...one, "redrive"], {
+          discardDeleted: discardDeleted && "true",
+        });
         const result = id === undefined
           ? await client.http<RedriveResult>(`POST ${path}`)
           : await client.http(`POST ${path}`).then(() => ONE_REDRIVEN);
@@ -314,6 +345,11 @@ function redriveCommand(deps: ShellDeps): Command {
           json,
           table: (_, columns) => alignedTable(names, [row], { columns, right: names }),
         });
+        if (result.deleted > 0 && !discardDeleted) {
+          deps.warn(
+            "A dead letter whose message was deleted stays listed. To drop it, add --discard-deleted",
+          );
+        }
         if (result.remaining > 0) {
           deps.warn("Run the command again after workers have reduced the backlog.");
         }
@@ -331,17 +367,19 @@ function deleteCommand(deps: ShellDeps): Command {
   }).argument("<topic>").argument("<queue>")
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, topic: string, queue: string, { yes }: YesFlag) => {
+      let shown: QueueDetails | undefined;
       const question = async () => {
         // Ask for confirmation even if the queue's details can't be read. The queue may be gone
         // already, and the deletion then still removes its leftover settings.
-        const count = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`).then(
-          (details) => messageCountText(unacknowledgedCountOf(details), "unacknowledged message"),
-          () => "an unknown number of unacknowledged messages",
+        shown = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`).catch(() =>
+          undefined
         );
-        return `Delete ${printableText(queue)} and its delivery state, with ${count}?`;
+        const loss = shown ? queueLossText(shown) : "an unknown number of unacknowledged messages";
+        return `Delete ${printableText(queue)} and its delivery state, with ${loss}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
-      await client.http(`DELETE ${queuePath([topic, queue])}`);
+      const path = queuePath([topic, queue], { limit: shown?.deadLetters });
+      await client.http(`DELETE ${path}`, undefined, ifUnchanged(shown));
       printOk(deps.output);
     });
 }

@@ -17,6 +17,7 @@ import { countText, NONE, topicsTable } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { printList } from "./lists.ts";
 import {
+  ifUnchanged,
   type JsonFlag,
   printOk,
   printTable,
@@ -157,7 +158,10 @@ async function confirmRegister(
   if (partitions === undefined && flags.config === undefined) return;
   try {
     const change = { partitions: partitions && Number(partitions), settings };
-    await confirmChange(client, { change, deps, topic, yes });
+    const shown = await confirmChange(client, { change, deps, topic, yes });
+    if (shown.version === undefined) return;
+    // `REGISTER` takes no condition, so a dry run checks it.
+    await client.http(`PATCH /v1/topics/${topic}?dryRun=true`, change, ifUnchanged(shown));
   } catch (error) {
     // A user who can't alter the topic may still be authorized to create it.
     if (error instanceof UnknownTopicError || error instanceof ForbiddenError) return;
@@ -165,17 +169,22 @@ async function confirmRegister(
   }
 }
 
-/** Prompts before an irreversible change to a topic. Without a prompt, it only prints warnings. */
+/**
+ * Prompts before an irreversible change to a topic, and returns the version that it was previewed
+ * on. Without a prompt, it only prints warnings.
+ */
 async function confirmChange(
   client: WalrusClient,
   { change, deps, topic, yes }: Change,
-): Promise<void> {
+): Promise<{ version?: string }> {
   const preview = (options = {}) =>
     client.http<TopicChangePreview>(`PATCH /v1/topics/${topic}?dryRun=true`, change, options);
-  if (yes || deps.confirm === null) return await warnOfPreview(deps, preview);
+  if (yes || deps.confirm === null) return await warnOfPreview(deps, preview).then(() => ({}));
   const { warnings } = await preview();
-  if (warnings.length === 0) return;
+  if (warnings.length === 0) return {};
+  const { id } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
   await requireConfirmation(deps, { question: `${warnings.join(" ")} Change ${topic}?` });
+  return { version: id };
 }
 
 function createCommand(deps: ShellDeps): Command {
@@ -272,8 +281,8 @@ function alterCommand(deps: ShellDeps): Command {
       }
       const change = { partitions, settings };
       return deps.withClient(async (client) => {
-        await confirmChange(client, { change, deps, topic, yes });
-        await client.http(`PATCH /v1/topics/${topic}`, change);
+        const shown = await confirmChange(client, { change, deps, topic, yes });
+        await client.http(`PATCH /v1/topics/${topic}`, change, ifUnchanged(shown));
         maybeWarnOfCompression(deps, config?.[COMPRESSION]);
         printOk(deps.output);
       });
@@ -298,7 +307,11 @@ function deleteCommand(deps: ShellDeps): Command {
       // The message count is unknown if a partition has no leader, but the topic can still be
       // deleted.
       const count = messageCountText({ count: messageCount, isUpperBound: isCompacted });
-      await warnOfUnfinished(client, { deps, name: topic, target: { to: "latest" } });
+      await warnOfUnfinished(client, {
+        deps,
+        name: topic,
+        target: { to: "latest", deletesTopic: true },
+      });
       const question = `Delete ${topic} with ${count}?`;
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       // Pass the topic id, so that a re-created topic with the same name isn't deleted.

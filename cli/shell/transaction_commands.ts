@@ -12,6 +12,7 @@ import { FailureError } from "../common/mod.ts";
 import { NONE } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import {
+  ifUnchanged,
   type NounFlags,
   printOk,
   printTable,
@@ -93,7 +94,11 @@ function abortCommand(deps: ShellDeps): Command {
       const owner = printableText(found.transactionalId ?? found.producerId);
       const question = `Abort the transaction of ${owner}, which has been open for ${age}?`;
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was aborted.", yes });
-      await client.http(`DELETE /v1/transactions/${found.producerId}`);
+      await client.http(
+        `DELETE /v1/transactions/${found.producerId}`,
+        undefined,
+        ifUnchanged(found),
+      );
       printOk(deps.output);
     });
 }

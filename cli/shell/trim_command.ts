@@ -8,11 +8,12 @@ import { type Command, InvalidArgumentError } from "commander";
 import { isRetriable } from "../../client/http_transport.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../wire/mod.ts";
-import { messageCountText } from "../../server/common/message_count.ts";
+import { messageCountText, offsetsOf } from "../../server/common/message_count.ts";
 import type { TopicDetails, TrimChanges } from "../../server/protocols/http/api.ts";
 import { grouped } from "../../world/units.ts";
 import { parseTime, TIME_FORMS } from "../common/mod.ts";
 import {
+  ifUnchanged,
   partitionOrTopic,
   printOk,
   printTable,
@@ -23,7 +24,7 @@ import {
 } from "./parts.ts";
 import { alignedTable } from "./table.ts";
 
-type Target = { offset: number } | { time: string } | { to: "latest" };
+type Target = { offset: number } | { time: string } | { to: "latest"; deletesTopic?: true };
 
 interface Trim extends YesFlag {
   deps: ShellDeps;
@@ -97,16 +98,12 @@ async function trimWithPreview(
   if (count > 0) {
     const keys = isCompacted ? " That includes the latest values of keys." : "";
     await requireConfirmation(deps, {
-      question: `Delete ${messages} of ${name}?${keys}`,
+      // Offsets also count transaction markers.
+      question: `Delete ${messageCountText({ count, isUpperBound: true })} of ${name}?${keys}`,
       cancelMessage: CANCELED,
       yes,
     });
-    await send({
-      offsets: changes.filter(({ from, to }) => to > from).map(({ partition, to }) => ({
-        partition,
-        offset: to,
-      })),
-    });
+    await send({ offsets: offsetsOf(changes.filter(({ from, to }) => to > from)) });
   }
   if (!deps.output.isJson) printOk(deps.output, ` ${messages} deleted`);
 }
@@ -154,11 +151,7 @@ async function trimAtOffset(
   const before = startOffsetOf(details);
   // The node rejects a request that names none of several partitions.
   if (offset > before && (partition !== null || details.partitionCount === 1)) {
-    const end = details.partitions[partition ?? 0]!.endOffset ?? 0;
-    const count = messageCountText({
-      count: offset - before,
-      isUpperBound: details.isCompacted || offset > end,
-    });
+    const count = messageCountText({ count: offset - before, isUpperBound: true });
     await warnOfUnfinished(client, { deps, name, target: { offset } });
     await requireConfirmation(deps, {
       question: `Delete ${count} of ${name}?`,
@@ -167,7 +160,13 @@ async function trimAtOffset(
     });
   }
   const query = `before=${offset}${partition === null ? "" : `&partition=${partition}`}`;
-  const first = startOffsetOf(await client.http(`DELETE ${path}/messages?${query}`));
+  const first = startOffsetOf(
+    await client.http(
+      `DELETE ${path}/messages?${query}`,
+      undefined,
+      ifUnchanged({ version: details.id }),
+    ),
+  );
   printOk(
     deps.output,
     ` ${first - before} messages deleted: ${name} now starts at offset ${first}`,

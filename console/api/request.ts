@@ -33,6 +33,8 @@ export interface RequestOptions {
   /** Sent as JSON. */
   body?: unknown;
   headers?: Record<string, string>;
+  /** The `version` of the object that the user has seen. If it has changed, the node refuses. */
+  version?: string | undefined;
   signal?: AbortSignal;
   /** Time after which the node counts as unreachable. Default: {@link TIMEOUT_MS}. */
   timeoutMs?: number;
@@ -52,7 +54,7 @@ export function apiPath(segments: readonly string[], query: Query = {}): string 
 
 /** Sends a request and returns the parsed JSON response. @throws {RequestError} */
 export async function request<T>(path: string, options: RequestOptions = {}): Promise<T> {
-  const { body, headers, method = "GET", signal, timeoutMs = TIMEOUT_MS } = options;
+  const { body, headers, method = "GET", signal, timeoutMs = TIMEOUT_MS, version } = options;
   const timeout = AbortSignal.timeout(timeoutMs);
   let response: Response;
   let text: string;
@@ -63,6 +65,7 @@ export async function request<T>(path: string, options: RequestOptions = {}): Pr
       headers: {
         "walrus-client-id": "walrus-console",
         ...headers,
+        ...(version !== undefined && { "if-match": version }),
         ...(body !== undefined && { "content-type": "application/json" }),
       },
       ...(body !== undefined && { body: JSON.stringify(body) }),

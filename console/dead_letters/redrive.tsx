@@ -17,9 +17,14 @@ import {
   request,
   usePolled,
 } from "../api/mod.ts";
-import { count, counted, Dialog, linkTo, Notice, RequestDialog } from "../ui/mod.ts";
+import { count, counted, Dialog, linkTo, Notice, RequestDialog, useShown } from "../ui/mod.ts";
 
 const REFRESH_MS = 10_000;
+
+const COPY_NOTE =
+  "If the topic no longer has a message, its copy is appended, and all consumers of the topic receive that.";
+
+const UNDELIVERABLE = "can't be delivered, because their messages were deleted.";
 
 type QueueName = Pick<Queue, "name" | "topic">;
 
@@ -89,8 +94,8 @@ export function RedriveButtons(
           : "This is not the current dead-letter topic of queue "}
         <a href={linkTo(["queues", queue.topic, queue.name])}>{queue.name}</a>.
       </Notice>
-      {dialog === "one" && deadLetter && (
-        <RedriveOneDialog queue={queue} deadLetter={deadLetter} onClose={close} />
+      {dialog === "one" && deadLetter && details.value && (
+        <RedriveOneDialog queue={details.value} deadLetter={deadLetter} onClose={close} />
       )}
       {dialog === "all" && details.value && (
         <RedriveAllDialog queue={details.value} onClose={close} />
@@ -101,7 +106,7 @@ export function RedriveButtons(
 
 /** Confirms and redrives one dead letter. */
 export function RedriveOneDialog(
-  { deadLetter, onClose, queue }: { queue: QueueName; deadLetter: DeadLetter; onClose: () => void },
+  { deadLetter, onClose, queue }: { queue: Queue; deadLetter: DeadLetter; onClose: () => void },
 ): JSX.Element {
   return (
     <RequestDialog
@@ -109,8 +114,10 @@ export function RedriveOneDialog(
       action="Redrive message"
       onClose={onClose}
       path={pathOf(queue, "dead-letters", `${deadLetter.deadLetterOffset}`, "redrive")}
+      version={useShown(queue.version)}
     >
-      <p>Only queue {queue.name} redelivers the message. Its delivery count is reset.</p>
+      <p>Queue {queue.name} redelivers the message. Its delivery count is reset.</p>
+      <p>{COPY_NOTE}</p>
     </RequestDialog>
   );
 }
@@ -122,27 +129,32 @@ export function RedriveAllDialog(
   { onClose, queue }: { queue: Queue; onClose: () => void },
 ): JSX.Element {
   const [lastResult, setLastResult] = useState<RedriveResult | null>(null);
+  const { deadLetters, version } = useShown(queue);
   const send = async () => {
     const result = await request<RedriveResult>(apiPath(pathOf(queue, "redrive")), {
       method: "POST",
+      version,
     });
     if (result.remaining + result.deleted === 0) onClose();
     else setLastResult(result);
   };
-  const deadLetters = counted(queue.deadLetters, "dead letter");
   return (
     <Dialog
-      title={`Redrive ${deadLetters} of ${queue.topic} to ${queue.name}?`}
+      title={`Redrive ${counted(deadLetters, "dead letter")} of ${queue.topic} to ${queue.name}?`}
       action="Redrive all"
       isDone={lastResult !== null}
       isDisabled={lastResult?.remaining === 0}
       onClose={onClose}
       onSubmit={send}
     >
-      <p>Only this queue redelivers the messages. Their delivery count is reset.</p>
+      <p>
+        This queue redelivers them, and those that fail until then. Their delivery count is reset.
+      </p>
+      <p>{COPY_NOTE}</p>
       {lastResult !== null && (
         <p role="status">
-          {count(lastResult.redriven)} redriven, {count(lastResult.deleted)} already deleted.
+          {count(lastResult.redriven)} redriven.
+          {lastResult.deleted > 0 && ` ${count(lastResult.deleted)} ${UNDELIVERABLE}`}
           {lastResult.remaining > 0 &&
             ` ${count(lastResult.remaining)} remaining: retry when the queue has capacity.`}
         </p>
@@ -156,20 +168,20 @@ export function DiscardDialog(
   { deadLetter, onClose, queue }: { queue: Queue; deadLetter?: DeadLetter; onClose: () => void },
 ): JSX.Element {
   const id = deadLetter?.deadLetterOffset;
-  const [limit] = useState(queue.deadLetters);
-  const path = id === undefined
-    ? apiPath(pathOf(queue, "discard"), { limit })
-    : apiPath(pathOf(queue, "dead-letters", `${id}`, "discard"));
+  const { deadLetters: limit, version } = useShown(queue);
+  const one = id === undefined ? [] : ["dead-letters", `${id}`];
   const subject = id === undefined ? counted(limit, "dead letter") : `dead letter ${id}`;
   return (
-    <Dialog
+    <RequestDialog
       title={`Discard ${subject} of ${queue.name}?`}
       action="Discard"
       isDangerous
       onClose={onClose}
-      onSubmit={() => request(path, { method: "POST" }).then(onClose)}
+      path={pathOf(queue, ...one, "discard")}
+      query={id === undefined ? { limit } : {}}
+      version={version}
     >
       <p>A discarded message stays in the dead-letter topic, but can't be redriven.</p>
-    </Dialog>
+    </RequestDialog>
   );
 }

@@ -29,6 +29,7 @@ import {
   linkTo,
   Notice,
   shortCount,
+  useShown,
 } from "../ui/mod.ts";
 import { Members, Partitions, Rebalances } from "./group_tables.tsx";
 import { ResetDialog } from "./reset_dialog.tsx";
@@ -92,19 +93,25 @@ export function GroupPage({ name }: { name: string }): JSX.Element {
           {group.type !== "simple" && <h2>Recent rebalances</h2>}
           {group.type !== "simple" && <Rebalances group={group} />}
           {dialog === "reset" && <ResetDialog group={group} onClose={close} />}
-          {dialog === "delete" && (
-            <DeleteDialog
-              path={["groups", name]}
-              title={`Delete group ${name}?`}
-              action="Delete group"
-              onClose={close}
-            >
-              <p>This deletes its committed offsets for all topics. Messages are not affected.</p>
-            </DeleteDialog>
-          )}
+          {dialog === "delete" && <DeleteGroupDialog group={group} onClose={close} />}
         </div>
       )}
     </ItemPage>
+  );
+}
+
+function DeleteGroupDialog(props: { group: GroupDetails; onClose: () => void }): JSX.Element {
+  const { name, version } = useShown(props.group);
+  return (
+    <DeleteDialog
+      path={["groups", name]}
+      version={version}
+      title={`Delete group ${name}?`}
+      action="Delete group"
+      onClose={props.onClose}
+    >
+      <p>This deletes its committed offsets for all topics. Messages are not affected.</p>
+    </DeleteDialog>
   );
 }
 

@@ -5,7 +5,8 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
+import { movesText } from "../../server/common/message_count.ts";
 import type { GroupChanges, GroupDetails } from "../api/mod.ts";
 import {
   type Column,
@@ -36,6 +37,7 @@ export function ResetDialog(
     topic,
     partitions: group.offsets.filter((position) => position.topic === topic),
   });
+  const version = useMemo(() => group.version, [preview.value]);
   return (
     <RequestDialog
       title={`Reset offsets of ${group.name}`}
@@ -43,6 +45,7 @@ export function ResetDialog(
       isDisabled={hasMembers || preview.value === null}
       path={path}
       body={body}
+      version={version}
       onClose={onClose}
     >
       {hasMembers && (
@@ -63,19 +66,12 @@ export function ResetDialog(
 }
 
 function Changes({ changes }: Pick<GroupChanges, "changes">): JSX.Element {
-  const replayCount = changes.reduce(
-    (sum, { from, to }) => sum + Math.max(0, (from ?? to) - to),
-    0,
-  );
-  const skipCount = changes.reduce((sum, { from, to }) => sum + Math.max(0, to - (from ?? to)), 0);
+  const isChanged = changes.some(({ from, to }) => from !== to);
   const newCount = changes.filter(({ from }) => from === null).length;
   return (
     <section class="changes" aria-label="Offset changes">
       <p>
-        {replayCount === 0 && skipCount === 0 && newCount === 0 &&
-          "No change: the group is already at these offsets."}
-        {replayCount > 0 && `The group will replay ${counted(replayCount, "message")}. `}
-        {skipCount > 0 && `The group will skip ${counted(skipCount, "message")}. `}
+        {isChanged ? `${movesText(changes)} ` : "No change: the group is already at these offsets."}
         {newCount > 0 && `This commits the first offset in ${counted(newCount, "partition")}.`}
       </p>
       <LongTable columns={CHANGE_COLUMNS} rows={changes} />

@@ -8,8 +8,9 @@ import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import {
   messageCountText,
+  movesText,
   purgedCountOf,
-  skippedCountOf,
+  purgeOffsetsOf,
 } from "../../server/common/message_count.ts";
 import {
   apiPath,
@@ -17,6 +18,7 @@ import {
   type DeadLetterPage,
   type QueueChanges,
   type QueueDetails,
+  useMay,
   usePolled,
 } from "../api/mod.ts";
 import {
@@ -27,6 +29,7 @@ import {
   RequestDialog,
   Table,
   useOffsetReset,
+  useShown,
 } from "../ui/mod.ts";
 import { linkToMessage } from "../messages/mod.ts";
 import { DiscardDialog, pathOf, RedriveAllDialog, RedriveOneDialog } from "../dead_letters/mod.ts";
@@ -57,28 +60,36 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
       <button type="button" onClick={() => setOpen("seek")}>Seek…</button>
       <button type="button" onClick={() => setOpen("purge")}>Purge…</button>
       {open === "seek" && <SeekDialog queue={queue} onClose={close} />}
-      {open === "purge" && (
-        <RequestDialog
-          title={`Purge ${queue.name}?`}
-          action="Purge queue"
-          isDangerous
-          onClose={close}
-          path={pathOf(queue, "purge")}
-        >
-          <p>
-            This discards{" "}
-            {messageCountText(purgedCountOf(queue), "available or delayed message")}. In-flight
-            messages, dead letters and the topic are not affected.
-          </p>
-        </RequestDialog>
-      )}
+      {open === "purge" && <PurgeDialog queue={queue} onClose={close} />}
       {open === "discard" && <DiscardDialog queue={queue} onClose={close} />}
       {open === "redrive" && <RedriveAllDialog queue={queue} onClose={close} />}
     </>
   );
 }
 
+function PurgeDialog(props: { queue: QueueDetails; onClose: () => void }): JSX.Element {
+  const queue = useShown(props.queue);
+  return (
+    <RequestDialog
+      title={`Purge ${queue.name}?`}
+      action="Purge queue"
+      isDangerous
+      onClose={props.onClose}
+      path={pathOf(queue, "purge")}
+      version={queue.version}
+      body={{ offsets: purgeOffsetsOf(queue) }}
+    >
+      <p>
+        This discards{" "}
+        {messageCountText(purgedCountOf(queue), "available or delayed message")}. New messages,
+        in-flight messages, dead letters and the topic are not affected.
+      </p>
+    </RequestDialog>
+  );
+}
+
 function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => void }): JSX.Element {
+  const version = useShown(queue.version);
   const path = pathOf(queue, "seek");
   const { body, fields, preview } = useOffsetReset<QueueChanges>({
     label: "Seek to",
@@ -94,6 +105,7 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
       onClose={onClose}
       path={path}
       body={body}
+      version={version}
     >
       {fields}
       <p>
@@ -101,9 +113,7 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
         were acknowledged. All leases are revoked.
       </p>
       {preview.problem !== null && <Notice isWarning>{preview.problem}</Notice>}
-      {preview.value !== null && (
-        <p>This skips {messageCountText(skippedCountOf(preview.value.changes))}.</p>
-      )}
+      {preview.value !== null && <p>{movesText(preview.value.changes)}</p>}
       {preview.value !== null && <Table columns={CHANGE_COLUMNS} rows={preview.value.changes} />}
     </RequestDialog>
   );
@@ -136,12 +146,24 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
     page.refresh();
     onChange();
   };
-  const { deadLetters = [], next = null, topic = "" } = page.value ?? {};
+  const { deadLetters = [], earlierTopics, next = null, topic = "" } = page.value ?? {};
+  const mayRead = useMay()("read", "topic", topic);
   return (
     <>
       <h2>Dead letters</h2>
       {page.error !== null && <Notice isWarning>{page.error.message}</Notice>}
-      <Table kind="jobs" columns={deadLetterColumns(topic, choose)} rows={deadLetters} />
+      {earlierTopics && (
+        <Notice>
+          The dead letters in {earlierTopics.join(", ")}{" "}
+          are not listed, because the queue's dead-letter topic has changed. Redrive all and Discard
+          all include them.
+        </Notice>
+      )}
+      <Table
+        kind="jobs"
+        columns={deadLetterColumns(topic, { choose, mayRead })}
+        rows={deadLetters}
+      />
       <div class="queue-actions">
         {after !== undefined && (
           <button type="button" onClick={() => setAfter(undefined)}>Oldest</button>
@@ -161,14 +183,17 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
 
 function deadLetterColumns(
   topic: string,
-  choose: (choice: Choice) => void,
+  { choose, mayRead }: { choose: (choice: Choice) => void; mayRead: boolean },
 ): Column<DeadLetter>[] {
   const link = ({ deadLetterOffset: offset }: DeadLetter) => (
     <a href={linkToMessage(topic, { partition: 0, offset })}>{offset}</a>
   );
   return [
     ["ID", link],
-    ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
+    [
+      "Value",
+      ({ preview }) => preview ?? <span class="quiet">{mayRead ? "none" : "not permitted"}</span>,
+    ],
     ["Reason", ({ reason }) => reason],
     ["Attempts", ({ attempts }) => count(attempts), "number"],
     ["Time", ({ timestamp }) => ago(timestamp), "quiet"],

@@ -27,6 +27,7 @@ import {
   linkTo,
   Notice,
   RequestDialog,
+  type SettingEdits,
   shortCount,
   Table,
   useRoute,
@@ -68,6 +69,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     polled.refresh();
     pendingMessages.refresh();
   };
+  const draft = useState<SettingEdits>({});
   const tab = useRoute().query.get("tab") ?? "";
   const jobs = pendingMessages.value?.jobs;
   const actions = isWorker && polled.value && (
@@ -98,7 +100,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
             ))}
           </nav>
           {tab === "settings"
-            ? <QueueSettings queue={queue} onChange={polled.refresh} />
+            ? <QueueSettings draft={draft} queue={queue} onChange={polled.refresh} />
             : (
               <div class="scroll queue">
                 {warningsOf(queue).map((text) => <Notice key={text} isWarning>{text}</Notice>)}
@@ -202,7 +204,10 @@ function JobDialog(
   )
     ?.value;
   const leaseWarning = job.state === "acquired" && (
-    <p>The lease is revoked. This counts as a failed delivery attempt.</p>
+    <p>
+      The lease is revoked. This counts as a failed delivery attempt{action === "release" &&
+        ", unless it is the last one"}.
+    </p>
   );
   return action === "release"
     ? (
@@ -210,6 +215,7 @@ function JobDialog(
         title={`Release ${message}?`}
         action="Release message"
         path={path}
+        version={job.version}
         onClose={onClose}
       >
         <p>The message becomes available for delivery immediately.</p>
@@ -222,6 +228,7 @@ function JobDialog(
         action="Reject message"
         isDangerous={!deadLetterTopic}
         path={path}
+        version={job.version}
         onClose={onClose}
       >
         <p>

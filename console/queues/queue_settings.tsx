@@ -5,10 +5,9 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { type Dispatch, type StateUpdater, useState } from "preact/hooks";
 import {
   apiPath,
-  asRequestError,
   mayWork,
   type QueueDetails,
   type QueuePage,
@@ -37,16 +36,23 @@ const TOPICS_MAX = 10;
 
 /** A form for a queue's settings. `onChange` resolves when `queue` has been polled again. */
 export function QueueSettings(
-  { onChange, queue }: { queue: QueueDetails; onChange: () => Promise<void> },
+  { draft: [edits, setEdits], onChange, queue }: {
+    /** The queue's page holds the edits, so that they survive a change of tabs. */
+    draft: [SettingEdits, Dispatch<StateUpdater<SettingEdits>>];
+    queue: QueueDetails;
+    onChange: () => Promise<void>;
+  },
 ): JSX.Element {
-  const [edits, setEdits] = useState<SettingEdits>({});
   const [isSaved, setSaved] = useState(false);
   const may = useMay();
   const mayAlter = mayWork(may, queue) && may("alterConfigs", "group", queue.name);
   const isChanged = Object.keys(edits).length > 0;
-  const { problem, run: save } = useAction(async (event: Event) => {
-    event.preventDefault();
-    await request(apiPath(pathOf(queue)), { method: "PUT", body: { settings: edits } });
+  const { problem, run: save } = useAction<Event>(async () => {
+    await request(apiPath(pathOf(queue)), {
+      method: "PUT",
+      body: { settings: edits },
+      version: queue.version,
+    });
     await onChange();
     // Keep what the user has typed during the save.
     setEdits((current) => current === edits ? {} : current);
@@ -102,18 +108,16 @@ export function NewQueueDialog({ onClose }: { onClose: () => void }): JSX.Elemen
     REFRESH_MS,
   );
   const create = async () => {
-    const path = apiPath(pathOf({ name, topic }));
-    // PUT would silently reconfigure an existing queue.
-    const exists = await request(path).then(() => true, (error) => {
-      if (asRequestError(error).status !== 404) throw error;
-    });
-    if (exists) throw new Error(`Topic ${topic} already has a queue ${name}. Choose another name.`);
     const entries = Object.entries({
       "share.auto.offset.reset": start,
       "share.delivery.count.limit": attempts,
       "share.record.lock.duration.ms": lease,
     }).filter(([, value]) => value !== "");
-    await request(path, { method: "PUT", body: { settings: Object.fromEntries(entries) } });
+    await request(apiPath(pathOf({ name, topic })), {
+      method: "PUT",
+      headers: { "if-none-match": "*" },
+      body: { settings: Object.fromEntries(entries) },
+    });
     go(linkTo(["queues", topic, name]));
   };
   return (
@@ -125,9 +129,18 @@ export function NewQueueDialog({ onClose }: { onClose: () => void }): JSX.Elemen
         {topics.value?.topics.map(({ name }) => <option key={name} value={name} />)}
       </datalist>
       <Field label="Name">
-        <Input required value={name} onText={setName} />
+        <Input
+          required
+          pattern="\S(.*\S)?"
+          title="No spaces at either end"
+          value={name}
+          onText={setName}
+        />
       </Field>
-      <Field label="Start with" hint="By default, a new queue delivers all retained messages.">
+      <Field
+        label="Start with"
+        hint="By default, a new queue delivers all retained messages, unless it shares other settings."
+      >
         <Select
           options={[["", "Default"], ["earliest", "The oldest message"], [
             "latest",

@@ -7,7 +7,7 @@
 import "./queues.css";
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { messageCountText, unacknowledgedCountOf } from "../../server/common/message_count.ts";
+import { queueLossText } from "../../server/common/message_count.ts";
 import {
   apiPath,
   type May,
@@ -194,10 +194,12 @@ function DeleteDialog({ onClose, queue }: DialogProps): JSX.Element {
       action="Delete queue"
       method="DELETE"
       path={pathOf(queue)}
+      query={{ limit: queue.deadLetters }}
+      version={queue.version}
       onClose={onClose}
     >
       <p>
-        The queue has {messageCountText(unacknowledgedCountOf(queue), "unacknowledged message")}.
+        The queue has {queueLossText(queue)}.
       </p>
       <p>
         The topic retains its messages. Workers receive errors until you create the queue again.

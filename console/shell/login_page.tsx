@@ -29,8 +29,7 @@ export function LoginPage(
 ): JSX.Element {
   const [name, setName] = useState("");
   const [password, setPassword] = useState("");
-  const { isBusy, problem, run: logIn } = useAction(async (event: Event) => {
-    event.preventDefault();
+  const { isBusy, problem, run: logIn } = useAction<Event>(async () => {
     await request(apiPath(["session"]), { method: "POST", body: { name, password } });
     onLoggedIn();
   });

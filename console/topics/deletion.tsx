@@ -7,8 +7,17 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { messageCountText } from "../../server/common/message_count.ts";
-import { apiPath, request, type TopicDetails, type TrimChanges } from "../api/mod.ts";
-import { Dialog, Field, go, Input, linkTo, Notice, useDryRun, useOffsetReset } from "../ui/mod.ts";
+import { apiPath, type TopicDetails, type TrimChanges } from "../api/mod.ts";
+import {
+  DeleteDialog,
+  Field,
+  Input,
+  Notice,
+  RequestDialog,
+  useDryRun,
+  useOffsetReset,
+  useShown,
+} from "../ui/mod.ts";
 
 /** Props of both dialogs. */
 export interface DeletionProps {
@@ -20,9 +29,9 @@ export interface DeletionProps {
 
 /** Trims or empties a topic, after a preview. */
 export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JSX.Element {
-  const { onClose, onTrimmed, topic: { id, isCompacted, name, partitions } } = props;
+  const { onClose, onTrimmed, topic: { id, name, partitions } } = props;
   const path = ["topics", name, "trim"];
-  const { fields, preview } = useOffsetReset<TrimChanges>({
+  const { body, fields, preview } = useOffsetReset<TrimChanges>({
     label: "Delete",
     targets: { latest: "All", time: "Before a time", offset: "Before an offset" },
     path,
@@ -30,63 +39,57 @@ export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JS
   });
   const count = preview.value?.changes.reduce((sum, { from, to }) => sum + to - from, 0);
   const { confirmation, isConfirmed } = useConfirmation(props);
-  const [topicId] = useState(id);
+  const topicId = useShown(id);
   return (
-    <Dialog
+    <RequestDialog
       title={`Delete messages of ${name}`}
       action="Delete messages"
       isDangerous
       isDisabled={!count || !isConfirmed}
       onClose={onClose}
-      onSubmit={async () => {
-        // ⛔ Send the previewed offsets. "All" or a time would also delete messages that have
-        // arrived since.
-        const offsets = preview.value!.changes.map(({ partition, to }) => ({
-          partition,
-          offset: to,
-        }));
-        await request(apiPath(path), { method: "POST", body: { offsets, topicId } });
-        onTrimmed();
-        onClose();
-      }}
+      path={path}
+      body={{ ...body, topicId }}
+      onDone={onTrimmed}
     >
       {fields}
       {preview.problem !== null && <Notice isWarning>{preview.problem}</Notice>}
       {count !== undefined && (
         <Notice>
-          {`This deletes ${messageCountText({ count, isUpperBound: isCompacted })}. `}
+          {`This deletes ${messageCountText({ count, isUpperBound: true })}. `}
           {count > 0 && "New messages remain."}
         </Notice>
       )}
       <Unfinished warnings={preview.value?.warnings} />
       {confirmation}
-    </Dialog>
+    </RequestDialog>
   );
 }
 
 /** Deletes a topic, unless it was recreated after the dialog opened. */
 export function DeleteTopicDialog(props: DeletionProps): JSX.Element {
-  const { id: currentId, isCompacted, messageCount, name } = props.topic;
+  const { isCompacted, messageCount, name } = props.topic;
+  const id = useShown(props.topic.id);
   const count = messageCountText({ count: messageCount, isUpperBound: isCompacted });
   const { confirmation, isConfirmed } = useConfirmation(props);
-  const [id] = useState(currentId);
-  const preview = useDryRun<TrimChanges>(apiPath(["topics", name, "trim"]), { to: "latest" });
+  const { problem, value } = useDryRun<TrimChanges>(apiPath(["topics", name, "trim"]), {
+    to: "latest",
+    deletesTopic: true,
+  });
+  // A topic without a leader fails the check, and must still be deletable.
+  const failure = `The groups, queues and dead letters that this affects are unknown: ${problem}`;
   return (
-    <Dialog
+    <DeleteDialog
       title={`Delete ${name}?`}
       action="Delete topic"
-      isDangerous
-      isDisabled={!isConfirmed}
+      isDisabled={!isConfirmed || (value ?? problem) === null}
       onClose={props.onClose}
-      onSubmit={async () => {
-        await request(apiPath(["topics", name], { id }), { method: "DELETE" });
-        go(linkTo(["topics"]));
-      }}
+      path={["topics", name]}
+      query={{ id }}
     >
-      <p>This deletes the topic with {count}.</p>
-      <Unfinished warnings={preview.value?.warnings} />
+      <p>This deletes the topic with {count}, and all that arrive until then.</p>
+      <Unfinished warnings={problem === null ? value?.warnings : [failure]} />
       {confirmation}
-    </Dialog>
+    </DeleteDialog>
   );
 }
 

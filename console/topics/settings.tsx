@@ -54,17 +54,21 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
   const mayAlter = may("alterConfigs", "topic", topic.name);
   const [isSaved, setSaved] = useState(false);
   /** The update that awaits confirmation. The form may have been edited since its dry run. */
-  const [pending, setPending] = useState<{ body: Update; warnings: string[] } | null>(null);
+  const [pending, setPending] = useState<{ body: Update; id: string; warnings: string[] } | null>(
+    null,
+  );
   const replicationPath = apiPath(["topics", topic.name, "replication"]);
   const moving = usePolled<Replication>(replicationPath, REFRESH_MS).value?.partitionsInProgress;
   const isChanged = patchOf(update) !== null || update.replicationFactor !== undefined;
   const compressionWarning = compressionWarningOf(
     topic.settings.find(({ name }) => name === "compression.type")?.value,
   );
-  const apply = async (update: Update) => {
+  const apply = async (update: Update, version: string) => {
     const body = patchOf(update);
     const { replicationFactor } = update;
-    if (body !== null) await request(apiPath(["topics", topic.name]), { method: "PATCH", body });
+    if (body !== null) {
+      await request(apiPath(["topics", topic.name]), { method: "PATCH", body, version });
+    }
     if (replicationFactor !== undefined) {
       await request(replicationPath, { method: "PUT", body: { replicationFactor } });
     }
@@ -74,11 +78,10 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
     setUpdate((current) => current === update ? { settings: {} } : current);
     setSaved(true);
   };
-  const { problem, run: save } = useAction(async (event: Event) => {
-    event.preventDefault();
+  const { problem, run: save } = useAction<Event>(async () => {
     const warnings = await warningsOf(topic, update);
-    if (warnings.length > 0) setPending({ body: update, warnings });
-    else await apply(update);
+    if (warnings.length > 0) setPending({ body: update, id: topic.id, warnings });
+    else await apply(update, topic.id);
   });
   const edit = (field: "partitions" | "replicationFactor", current: number) => (text: string) =>
     setUpdate({ ...update, [field]: Number(text) === current ? undefined : Number(text) });
@@ -139,10 +142,11 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
       </form>
       {pending !== null && (
         <ChangeDialog
-          {...pending}
+          body={pending.body}
+          warnings={pending.warnings}
           topic={topic}
           onClose={() => setPending(null)}
-          onSubmit={() => apply(pending.body)}
+          onSubmit={() => apply(pending.body, pending.id)}
         />
       )}
     </div>

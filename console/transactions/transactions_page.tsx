@@ -124,6 +124,7 @@ function AbortDialog(
       method="DELETE"
       onClose={onClose}
       path={["transactions", transaction.producerId]}
+      version={transaction.version}
     >
       <p>
         Consumers with read_committed isolation skip its messages. If its producer is still running,

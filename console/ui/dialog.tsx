@@ -7,7 +7,7 @@
 import "./dialog.css";
 import type { ComponentChildren, JSX } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
-import { apiPath, request, type RequestOptions } from "../api/mod.ts";
+import { apiPath, type Query, request, type RequestOptions } from "../api/mod.ts";
 import { Notice } from "./notices.tsx";
 import { go, linkTo } from "./route.ts";
 import { useAction } from "./hooks.ts";
@@ -29,14 +29,11 @@ export interface DialogProps {
   onSubmit?: () => Promise<void> | void;
 }
 
-/** A modal form. Escape closes it. */
+/** A modal form. Escape closes it, except while its action runs, which can't be canceled. */
 export function Dialog(props: DialogProps): JSX.Element {
   const { action, children, isDangerous, isDisabled, isDone, onClose, onSubmit, title } = props;
   const element = useRef<HTMLDialogElement>(null);
-  const { isBusy, problem, run: submit } = useAction(async (event: Event) => {
-    event.preventDefault();
-    await onSubmit?.();
-  });
+  const { isBusy, problem, run: submit } = useAction<Event>(async () => await onSubmit?.());
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
     element.current!.showModal();
@@ -44,16 +41,21 @@ export function Dialog(props: DialogProps): JSX.Element {
     return () => queueMicrotask(() => opener?.focus());
   }, []);
   return (
-    <dialog ref={element} onClose={onClose} aria-label={title}>
-      <form onSubmit={submit}>
+    <dialog
+      ref={element}
+      onCancel={(event) => isBusy && event.preventDefault()}
+      onClose={onClose}
+      aria-label={title}
+    >
+      <form onSubmit={submit} onClickCapture={ignoreDoubleClick}>
         <header>
           <h2>{title}</h2>
-          <IconButton icon="close" label="Close" onClick={onClose} />
+          {!isBusy && <IconButton icon="close" label="Close" onClick={onClose} />}
         </header>
         <div class="dialog-content">{children}</div>
         {problem !== null && <Notice isWarning>{problem}</Notice>}
         <footer>
-          <button type="button" onClick={onClose}>
+          <button type="button" disabled={isBusy} onClick={onClose}>
             {isDone || action === undefined ? "Done" : "Cancel"}
           </button>
           {action !== undefined && (
@@ -71,11 +73,22 @@ export function Dialog(props: DialogProps): JSX.Element {
   );
 }
 
+/** A double click that opens a dialog must not confirm it, nor one that confirms it, repeat it. */
+function ignoreDoubleClick(event: MouseEvent): void {
+  if (event.detail > 1 && (event.target as Element).closest("footer")) {
+    event.preventDefault();
+    event.stopPropagation();
+  }
+}
+
 /** Props of {@link RequestDialog}. */
 export interface RequestDialogProps
-  extends Omit<DialogProps, "onSubmit">, Pick<RequestOptions, "body" | "method"> {
+  extends Omit<DialogProps, "onSubmit">, Pick<RequestOptions, "body" | "method" | "version"> {
   /** Segments of the API path. */
   path: readonly string[];
+  query?: Query;
+  /** Called when the request has succeeded. */
+  onDone?: () => void;
   /** The route to navigate to after the request has succeeded. Default: the dialog just closes. */
   next?: readonly string[];
 }
@@ -84,10 +97,11 @@ export interface RequestDialogProps
  * A dialog that sends one request, by default a `POST`. A `DELETE` is always shown as dangerous.
  */
 export function RequestDialog(
-  { body, method = "POST", next, path, ...props }: RequestDialogProps,
+  { body, method = "POST", next, onDone, path, query, version, ...props }: RequestDialogProps,
 ): JSX.Element {
   const submit = async () => {
-    await request(apiPath(path), { method, body });
+    await request(apiPath(path, query), { method, body, version });
+    onDone?.();
     if (next === undefined) props.onClose();
     else go(linkTo(next));
   };

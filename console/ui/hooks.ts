@@ -23,19 +23,33 @@ export function useListener<E extends Event>(
 }
 
 /**
- * Runs an action, such as a form's request. `problem` is the error message of the last run, or
- * `null`.
+ * Runs an action, such as a form's request, one at a time. An event as input loses its default.
+ * `problem` is the error message of the last run, or `null`.
  */
 export function useAction<Input>(
   action: (input: Input) => Promise<void>,
 ): { run: (input: Input) => void; isBusy: boolean; problem: string | null } {
   const [problem, setProblem] = useState<string | null>(null);
   const [isBusy, setBusy] = useState(false);
+  // The second click of a double click can come before the render that disables the button.
+  const isRunning = useRef(false);
   const run = async (input: Input) => {
+    if (input instanceof Event) input.preventDefault();
+    if (isRunning.current) return;
+    isRunning.current = true;
     setBusy(true);
     setProblem(null);
     await action(input).catch((error) => setProblem(asRequestError(error).message));
+    isRunning.current = false;
     setBusy(false);
   };
   return { run, isBusy, problem };
+}
+
+/**
+ * Returns the value of the first render. A confirmation shows and sends this one, so that a poll
+ * can't change what the user agrees to.
+ */
+export function useShown<T>(value: T): T {
+  return useRef(value).current;
 }

@@ -7,6 +7,7 @@
 
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { type OffsetMove, offsetsOf } from "../../server/common/message_count.ts";
 import { apiPath, asRequestError, request } from "../api/mod.ts";
 import { Choice, Input, Select } from "./controls.tsx";
 import { Field } from "./dialog.tsx";
@@ -34,12 +35,12 @@ export interface OffsetResetOptions {
 }
 
 /**
- * Returns the form fields, the request body (`null` while a value is missing), and the result of
- * its dry run.
+ * Returns the form fields, the result of their dry run, and the request body that applies exactly
+ * that result.
  */
-export function useOffsetReset<Changes>(
+export function useOffsetReset<Changes extends { changes: readonly OffsetMove[] }>(
   { isPaused, label, partitions, path, targets = TARGETS, topic }: OffsetResetOptions,
-): { fields: JSX.Element; body: object | null; preview: DryRun<Changes> } {
+): { fields: JSX.Element; body: object; preview: DryRun<Changes> } {
   const [selected, setPartition] = useState("");
   // The selected partition may not exist in a newly chosen topic.
   const partition = partitions.some((each) => `${each.partition}` === selected) ? selected : "";
@@ -102,7 +103,8 @@ export function useOffsetReset<Changes>(
   };
   const scope = { topic, partition: partition === "" ? undefined : Number(partition) };
   const body = positions[target] && { ...scope, ...positions[target] };
-  return { fields, body, preview: useDryRun(apiPath(path), isPaused ? null : body) };
+  const preview = useDryRun<Changes>(apiPath(path), isPaused ? null : body);
+  return { fields, preview, body: { topic, offsets: offsetsOf(preview.value?.changes ?? []) } };
 }
 
 /** The result of a dry run. Both fields are `null` until the response arrives. */

@@ -34,21 +34,32 @@ import {
   Table,
   useAction,
 } from "../ui/mod.ts";
-import { aclEntryOf, isSame, targetText } from "./acls.ts";
+import { aclEntryOf, checkAcl, isSame, targetText } from "./acls.ts";
 
 const REFRESH_MS = 10_000;
 
 /** Shows and edits a user's ACLs, changes the password, and removes the user. */
 export function UserPage({ name }: { name: string }): JSX.Element {
   const polled = usePolled<User>(apiPath(["users", name]), REFRESH_MS);
-  const [dialog, setDialog] = useState<"password" | "remove" | null>(null);
-  const close = () => setDialog(null);
-  const { problem, run: alterAcls } = useAction(
-    async (change: { add?: AclBinding[]; remove?: AclBinding[] }) => {
-      await request(apiPath(["users", name, "acls"]), { method: "POST", body: change });
-      polled.refresh();
-    },
-  );
+  /** The open dialog, with the user as the page showed it at that time. */
+  const [open, setOpen] = useState<
+    { dialog: "password" | "remove" | AclBinding; user: User } | null
+  >(null);
+  const setDialog = (dialog: "password" | "remove" | AclBinding) =>
+    setOpen({ dialog, user: polled.value! });
+  const close = () => {
+    setOpen(null);
+    polled.refresh();
+  };
+  const { problem, run: grant } = useAction(async (acl: AclBinding) => {
+    checkAcl(acl);
+    await request(apiPath(["users", name, "acls"]), {
+      method: "POST",
+      body: { add: [acl] },
+      version: polled.value!.version,
+    });
+    await polled.refresh();
+  });
   return (
     <ItemPage
       name={name}
@@ -65,28 +76,16 @@ export function UserPage({ name }: { name: string }): JSX.Element {
         </>
       }
     >
-      {({ acls, canLogIn, quota }) => (
+      {({ acls, quota }) => (
         <div class="scroll">
           {problem !== null && <Notice isWarning>{problem}</Notice>}
-          <AclTable acls={acls} onRemove={(acl) => alterAcls({ remove: [acl] })} />
-          <NewAcl acls={acls} onAdd={(acl) => alterAcls({ add: [acl] })} />
+          <AclTable acls={acls} onRemove={setDialog} />
+          <NewAcl acls={acls} onAdd={grant} />
           <Quotas quota={quota} />
-          {dialog === "password" && (
-            <PasswordDialog isFirst={!canLogIn} name={name} onClose={close} />
-          )}
-          {dialog === "remove" && (
-            <DeleteDialog
-              path={["users", name]}
-              title={`Remove ${name}?`}
-              action="Remove user"
-              onClose={close}
-            >
-              <p>
-                {canLogIn
-                  ? "This closes the user's sessions and deletes the user's ACLs."
-                  : "This deletes only the principal's own ACLs. A token or a certificate still logs in, and its groups keep their ACLs."}
-              </p>
-            </DeleteDialog>
+          {open?.dialog === "password" && <PasswordDialog user={open.user} onClose={close} />}
+          {open?.dialog === "remove" && <RemoveDialog user={open.user} onClose={close} />}
+          {typeof open?.dialog === "object" && (
+            <RevokeDialog acl={open.dialog} user={open.user} onClose={close} />
           )}
         </div>
       )}
@@ -174,9 +173,47 @@ function NewAcl(
   );
 }
 
-function PasswordDialog(
-  { isFirst, name, onClose }: { isFirst: boolean; name: string; onClose: () => void },
-): JSX.Element {
+interface DialogProps {
+  user: User;
+  onClose: () => void;
+}
+
+function RemoveDialog({ onClose, user: { canLogIn, name, version } }: DialogProps): JSX.Element {
+  return (
+    <DeleteDialog
+      path={["users", name]}
+      version={version}
+      title={`Remove ${name}?`}
+      action="Remove user"
+      onClose={onClose}
+    >
+      <p>
+        {canLogIn
+          ? "This closes the user's sessions and deletes the user's ACLs."
+          : "This deletes only the principal's own ACLs. A token or a certificate still logs in, and its groups keep their ACLs."}
+      </p>
+    </DeleteDialog>
+  );
+}
+
+function RevokeDialog({ acl, onClose, user }: DialogProps & { acl: AclBinding }): JSX.Element {
+  return (
+    <RequestDialog
+      title={`Revoke a right of ${user.name}?`}
+      action="Revoke"
+      isDangerous
+      onClose={onClose}
+      path={["users", user.name, "acls"]}
+      body={{ remove: [acl] }}
+      version={user.version}
+    >
+      <p>This revokes “{acl.operation} {targetText(acl)}” at once, also for connected clients.</p>
+    </RequestDialog>
+  );
+}
+
+function PasswordDialog({ onClose, user: { canLogIn, name, version } }: DialogProps): JSX.Element {
+  const isFirst = !canLogIn;
   const hasClientCa = useContext(SessionContext)?.hasClientCa;
   const [password, setPassword] = useState("");
   return (
@@ -187,6 +224,7 @@ function PasswordDialog(
       method="PUT"
       path={["users", name]}
       body={{ password }}
+      version={version}
     >
       <Field label="Password" hint="Sessions that used the old password are closed.">
         <Input

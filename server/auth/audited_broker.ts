@@ -118,7 +118,7 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
     },
     transactionAdmin: {
       ...admin,
-      abort: (id) => audit(() => admin.abort(id), ["abort transaction", id]),
+      abort: (id, startedMs) => audit(() => admin.abort(id, startedMs), ["abort transaction", id]),
       abortHanging: (name, producer) =>
         audit(
           () => admin.abortHanging(name, producer),
@@ -188,14 +188,14 @@ function auditedQueues(queues: QueueApi, audit: Audit): QueueApi {
         () => queues.discard(name, offset),
         change("discard dead letters", name, { offset: offset ?? "all" }),
       ),
-    redriveMessages: (name) =>
-      audit(() => queues.redriveMessages(name), change("redrive dead letters", name)),
+    redriveMessages: (name, options) =>
+      audit(() => queues.redriveMessages(name, options), change("redrive dead letters", name)),
     redriveSingle: (name, options) =>
       audit(
         () => queues.redriveSingle(name, options),
         change("redrive dead letter", name, { offset: options.deadLetterOffset }),
       ),
-    purge: (name) => audit(() => queues.purge(name), change("purge queue", name)),
+    purge: (name, before) => audit(() => queues.purge(name, before), change("purge queue", name)),
     configure: (name, changes) =>
       audit(() => queues.configure(name, changes), ["alter queue", name, changesText(changes)]),
     delete: (name, how) => audit(() => queues.delete(name, how), change("delete queue", name)),

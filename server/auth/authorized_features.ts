@@ -104,8 +104,8 @@ export function authorizedTransactionAdmin(check: Authorizer): TransactionAdminA
     },
     // `write` is sufficient, because the caller could also abort by starting a producer with this
     // id.
-    abort: async (id) =>
-      await check.must("write", "transactionalId", id).transactionAdmin.abort(id),
+    abort: async (id, startedMs) =>
+      await check.must("write", "transactionalId", id).transactionAdmin.abort(id, startedMs),
     abortHanging: async (...args) => await cluster("alter").transactionAdmin.abortHanging(...args),
     pendingOf: async (id) =>
       (await group("describe", id).transactionAdmin.pendingOf(id)).filter(canDescribeTopic),
@@ -147,12 +147,13 @@ export function authorizedQueues(check: Authorizer): QueueApi {
     releaseAll: async (name, ...rest) => await worker(name).releaseAll(owned(name), ...rest),
     create: async (name, options) => await worker(name).create(owned(name), options),
     reset: async (name, offset) => await worker(name).reset(owned(name), offset),
-    purge: async (name) => await worker(name).purge(owned(name)),
+    purge: async (name, before) => await worker(name).purge(owned(name), before),
     seek: async (name, target) => await worker(name).seek(owned(name), target),
     unfinished: async (name, partition) => await worker(name).unfinished(owned(name), partition),
     decide: async (name, ...rest) => await worker(name).decide(owned(name), ...rest),
     discard: async (name, offset) => await worker(name).discard(owned(name), offset),
-    redriveMessages: async (name) => await worker(name).redriveMessages(owned(name), redrive(name)),
+    redriveMessages: async (name, options) =>
+      await worker(name).redriveMessages(owned(name), { ...options, ...redrive(name) }),
     redriveSingle: async (name, options) =>
       await worker(name).redriveSingle(owned(name), { ...options, ...redrive(name) }),
     async deadLetters(name, options) {

@@ -21,11 +21,12 @@ export function selectNames(
   names: Iterable<string>,
   { after, isVisible = () => true, limit, search }: TopicSelection,
 ): { names: string[]; total: number; hasMore: boolean } {
+  const term = search.toLowerCase();
   let total = 0;
   let following = 0;
   let first: string[] = [];
   for (const name of names) {
-    if (!name.includes(search) || !isVisible(name)) continue;
+    if (!name.toLowerCase().includes(term) || !isVisible(name)) continue;
     total++;
     if (name <= after) continue;
     following++;

@@ -141,12 +141,13 @@ export class UserAdmin implements UserApi {
 
   #reportOf(name: string): UserReport {
     const { byName, acls, quotas } = this.#deps.metadata.state.users;
-    const { credentials = [], old = null, quota = quotas.get(name) ?? NO_QUOTA } =
+    const { credentials = [], old = null, quota = quotas.get(name) ?? NO_QUOTA, version = 0 } =
       byName.get(name) ?? {};
     return {
       name,
       credentials: credentials.map(({ iterations, mechanism }) => ({ mechanism, iterations })),
       hasOldPassword: old !== null,
+      version,
       quota,
       acls: acls.get(name) ?? [],
     };

@@ -39,17 +39,46 @@ export function purgedCountOf(queue: QueueCounts): MessageCount {
   return { count: queue.unavailablePartitions > 0 ? null : queue.available + queue.delayed };
 }
 
-/** Returns the number of messages that are available, delayed or in flight in the queue. */
-export function unacknowledgedCountOf(queue: QueueCounts): MessageCount {
+/** Says what the deletion of a queue loses. */
+export function queueLossText(queue: QueueCounts & { deadLetters: number }): string {
   const { count } = purgedCountOf(queue);
-  return { count: count === null ? null : count + queue.acquired };
+  const jobs = { count: count === null ? null : count + queue.acquired };
+  return messageCountText(jobs, "unacknowledged message") +
+    (queue.deadLetters > 0 ? ` and ${counted(queue.deadLetters, "dead letter")}` : "");
+}
+
+/** A partition's offset before and after a reset, seek or trim. `from` is `null` if it had none. */
+export interface OffsetMove {
+  readonly partition: number;
+  readonly from: number | null;
+  readonly to: number;
 }
 
 /**
- * Returns the number of messages that a queue's seek skips. Some of them may be acknowledged
- * already.
+ * Says how many messages the changes skip and replay. Those are upper bounds, because offsets also
+ * count transaction markers and compacted messages.
  */
-export function skippedCountOf(changes: readonly { from: number; to: number }[]): MessageCount {
-  const count = changes.reduce((sum, { from, to }) => sum + Math.max(0, to - from), 0);
-  return { count, isUpperBound: true };
+export function movesText(changes: readonly OffsetMove[]): string {
+  const text = (sign: number) => {
+    const moves = changes.map(({ from, to }) => Math.max(0, sign * (to - (from ?? to))));
+    return messageCountText({ count: moves.reduce((a, b) => a + b, 0), isUpperBound: true });
+  };
+  return `This skips ${text(1)} and replays ${text(-1)}.`;
+}
+
+/**
+ * Returns the `offsets` of the request that applies a dry run's changes. ⛔ Repeating the dry run's
+ * target would also affect the messages that have arrived since.
+ */
+export function offsetsOf(
+  changes: readonly Omit<OffsetMove, "from">[],
+): { partition: number; offset: number }[] {
+  return changes.map(({ partition, to }) => ({ partition, offset: to }));
+}
+
+/** Returns the `offsets` of a purge that spares the jobs which arrive after the queue was shown. */
+export function purgeOffsetsOf(
+  { partitions }: { partitions: readonly { partition: number; endOffset: number }[] },
+): { partition: number; offset: number }[] {
+  return partitions.map(({ endOffset, partition }) => ({ partition, offset: endOffset }));
 }

@@ -144,6 +144,11 @@ export interface GroupOffset extends TopicPartition {
   member: string | null;
 }
 
+/** Explicit offsets in some partitions of a topic. */
+export interface PartitionOffsets {
+  readonly offsets: readonly { readonly partition: number; readonly offset: number }[];
+}
+
 /** The target of an offset reset. An explicit offset applies to a single partition. */
 export interface ResetTarget {
   /**
@@ -154,8 +159,15 @@ export interface ResetTarget {
    * - `time` (Unix milliseconds): the first message at or after it, or else the high watermark.
    * - `shiftBy`: relative to the committed offset, or to the log start offset if there is none. It
    *   stops at either end of the log.
+   * - `offsets`: an explicit offset for each of these partitions.
    */
-  to: { offset: number } | { time: number } | { shiftBy: number } | "earliest" | "latest";
+  to:
+    | PartitionOffsets
+    | { offset: number }
+    | { time: number }
+    | { shiftBy: number }
+    | "earliest"
+    | "latest";
   /** Only report the changes, without applying them. */
   isDryRun: boolean;
   topic: string;
@@ -177,6 +189,8 @@ export interface UserReport {
   readonly credentials: readonly { readonly mechanism: string; readonly iterations: number }[];
   /** Whether a rotation keeps the previous password valid. */
   readonly hasOldPassword: boolean;
+  /** Changes with the credentials, and is never reused. 0 for a principal without an account. */
+  readonly version: number;
   readonly quota: Quota;
   readonly acls: readonly AclBinding[];
 }
@@ -188,6 +202,7 @@ export interface UserReport {
 export type TransactionsReport = readonly {
   transactionalId: string | null;
   producerId: string;
+  version: string;
   owner: string | null;
   state: "open" | "committing" | "aborting" | "hanging";
   openMs: number;

@@ -111,7 +111,7 @@ function xxHash32(bytes: Uint8Array): number {
   let at = 0;
   for (const end = bytes.length & ~15; at < end; at += 4) {
     const lane = at >> 2 & 3;
-    lanes[lane] = imul(rotated(lanes[lane]! + imul(view.getInt32(at, true), p2) | 0, 13), p1);
+    lanes[lane] = imul(rotated(lanes[lane]! + imul(view.getInt32(at, true), p2), 13), p1);
   }
   const merged = [1, 7, 12, 18].reduce((sum, bits, lane) => sum + rotated(lanes[lane]!, bits), 0);
   let hash = (at === 0 ? p5 : merged) + bytes.length;

@@ -97,6 +97,7 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
     rows.set(`${producerId}`, {
       transactionalId,
       producerId: `${producerId}`,
+      version: `${startedMs}`,
       owner,
       timeoutMs,
       partitions,
@@ -131,11 +132,12 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
   return [...rows.values()].sort((a, b) => b.openMs - a.openMs);
 }
 
-function hangingRow({ openMs, producerId }: WaitingPartition): Row {
+function hangingRow({ openMs, producerId, transaction }: WaitingPartition): Row {
   const unknown = { transactionalId: null, owner: null, timeoutMs: null };
   return {
     ...unknown,
     producerId,
+    version: `hanging-${transaction}`,
     openMs,
     state: "hanging",
     partitions: [],

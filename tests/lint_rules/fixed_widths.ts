@@ -42,6 +42,7 @@ const REVIEWED: Readonly<Record<string, string>> = {
   "server/features/compaction/key_map.ts": "checked",
   "server/features/groups/spill/hash_index.ts": "checked",
   "server/protocols/text/put_parser.ts": "checked",
+  "server/records/lz4_frame.ts": "checksums",
   "storage/common/crc32c.ts": "checksums",
   "storage/disk/libc_calls.ts": "a descriptor and a constant; offsets have 64 bits",
   "storage/writing/eraser.ts": "read-only access",

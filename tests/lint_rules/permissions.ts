@@ -55,6 +55,12 @@ const GRANTS: readonly Grant[] = [
     reason: "inspects a directory before that World exists",
   },
   { target: "world/sha256.ts", may: ["node"], reason: "hashing is pure" },
+  { target: "server/broker/message_appends.ts", may: ["node"], reason: "hashing is pure" },
+  {
+    target: "server/features/compaction/key_lookup/",
+    may: ["node"],
+    reason: "comparisons and checksums are pure",
+  },
   { target: "server/records/codecs.ts", may: ["node"], reason: "compression is pure" },
   { target: "server/records/legacy_messages.ts", may: ["node"], reason: "a checksum is pure" },
   { target: "server/metadata/dead_letter_topics.ts", may: ["node"], reason: "hashing is pure" },

@@ -89,8 +89,11 @@ export interface TransactionAdminApi {
   pendingOf(groupId: string): Promise<readonly string[]>;
   /** Describes the producers of a partition. */
   producers(partition: string): Promise<readonly ProducerDescription[]>;
-  /** Aborts the id's open transaction, and fences its producer. Returns false if none is open. */
-  abort(transactionalId: string): Promise<boolean>;
+  /**
+   * Aborts the id's open transaction, and fences its producer. Returns false if none is open, or if
+   * `startedMs` is that of another transaction.
+   */
+  abort(transactionalId: string, startedMs?: number | null): Promise<boolean>;
   /**
    * Aborts a hanging transaction in one partition, which a recovery with data loss can leave
    * behind. ⛔ Rejects a transaction that the coordinator still tracks, because it may be committed
@@ -156,8 +159,10 @@ export class TransactionCalls implements TransactionAdminApi {
     return this.#call(this.#rpc.end, producer, decision);
   }
 
-  abort(transactionalId: string): Promise<boolean> {
-    return this.#call(this.#rpc.abort, transactionalId).catch(fallbackOn("unknownTopic", false));
+  abort(transactionalId: string, startedMs: number | null = null): Promise<boolean> {
+    return this.#call(this.#rpc.abort, transactionalId, startedMs).catch(
+      fallbackOn("unknownTopic", false),
+    );
   }
 
   describe(transactionalId: string): Promise<TransactionReport | null> {

@@ -411,8 +411,11 @@ export class TransactionCoordinator implements TransactionApi {
   }
 
   /** See {@link TransactionalId.abort}. */
-  async abort(transactionalId: string): Promise<boolean> {
-    const isAborted = await this.#change(transactionalId, (id, now) => id.abort(now));
+  async abort(transactionalId: string, startedMs: number | null = null): Promise<boolean> {
+    const isAborted = await this.#change(
+      transactionalId,
+      (id, now) => id.saved.startedMs === (startedMs ?? id.saved.startedMs) && id.abort(now),
+    );
     await this.#awaitCompletion(transactionalId, ENDING_WAIT_MS);
     return isAborted;
   }

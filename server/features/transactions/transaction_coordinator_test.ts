@@ -556,10 +556,10 @@ Deno.test("TransactionCoordinator uses the lower bound of the current time for a
   assert.equal(await world.stateOf(), "open");
 });
 
-Deno.test("TransactionCoordinator retains the ids of HTTP requests for a minute when their share is full", async () => {
+Deno.test("TransactionCoordinator retains the ids of HTTP requests for five minutes when their share is full", async () => {
   const world = new World({ memoryBytesMax: 4600 });
   await world.fill("$");
-  await world.pass(50_000);
+  await world.pass(290_000);
   await world.clock.settle(world.coordinator.expire());
   await assert.rejects(world.init("$new"), LimitExceededError);
   await world.pass(20_000);
@@ -568,13 +568,13 @@ Deno.test("TransactionCoordinator retains the ids of HTTP requests for a minute 
 });
 
 Deno.test("TransactionCoordinator slows down idempotency keys instead of rejecting them", async () => {
-  const world = new World({ memoryBytesMax: 12_000 });
+  const world = new World({ memoryBytesMax: 60_000 });
   const start = { owner: "ann", timeoutMs: 10_000, isIdempotent: true };
-  for (let key = 0; key < 2000; key++) {
+  for (let key = 0; key < 10_000; key++) {
     await world.clock.settle(world.coordinator.init(`$${key}`, start));
     if (key % 10 === 0) await world.clock.settle(world.coordinator.expire());
   }
-  assert.ok((await world.names()).length < 1400, "the keys don't fit at the same time");
+  assert.ok((await world.names()).length < 7000, "the keys don't fit at the same time");
 });
 
 Deno.test("TransactionCoordinator limits a user to a fair share of a partition's open transactions", async () => {

@@ -10,7 +10,14 @@ import type { RequestHead } from "./exchange.ts";
 const PREFLIGHT_HEADERS = {
   "access-control-allow-methods": "GET, POST, PUT, PATCH, DELETE",
   "access-control-allow-headers": [
-    ...["authorization", "cache-control", "content-type", "idempotency-key", "last-event-id"],
+    ...[
+      "authorization",
+      "cache-control",
+      "content-type",
+      "idempotency-key",
+      "if-match",
+      "last-event-id",
+    ],
     // The first three are added by OpenTelemetry (W3C Trace Context and Baggage).
     ...["baggage", "traceparent", "tracestate", "walrus-client-id"],
   ].join(", "),

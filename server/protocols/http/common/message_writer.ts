@@ -6,6 +6,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { wrapInt32 } from "../../../../world/fixed_width.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import type { Message } from "../../../records/mod.ts";
 import { bytesJson, type DecodedParts, type LargeValueSink, timeText } from "./message_json.ts";
@@ -106,7 +107,7 @@ export class MessageWriter {
       for (; words !== null && from + 4 <= length; from += 4, at += 4) {
         const word = words.getInt32(from, true);
         if (mayNeedEscape(word)) break;
-        target.setInt32(at, word, true);
+        target.setInt32(at, wrapInt32(word), true);
         allBits |= word;
       }
       for (const end = Math.min(length, from + 4); from < end; from++) {
@@ -145,7 +146,6 @@ export class MessageWriter {
 function mayNeedEscape(word: number): boolean {
   const quotes = word ^ 0x2222_2222;
   const backslashes = word ^ 0x5c5c_5c5c;
-  const borrows = (word - 0x2020_2020 | 0) | (quotes - 0x0101_0101 | 0) |
-    (backslashes - 0x0101_0101 | 0);
+  const borrows = (word - 0x2020_2020) | (quotes - 0x0101_0101) | (backslashes - 0x0101_0101);
   return (borrows & ~word & 0x8080_8080) !== 0;
 }

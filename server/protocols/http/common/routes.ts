@@ -21,6 +21,7 @@ import { decodeName, freeNameOf, NameEncoding } from "./path_names.ts";
 import { HttpError, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
 import { BYTES_TYPE, JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 import { UNSTABLE } from "./schemas.ts";
+import { changedError, IF_MATCH } from "./versions.ts";
 import { hasJsonBody } from "./json_limit.ts";
 
 /** The context of a handler. */
@@ -69,11 +70,21 @@ interface RouteSpec {
   readonly params?: z.ZodObject;
   readonly query?: z.ZodObject;
   readonly headers?: z.ZodObject;
+  /** Makes the route conditional (versions.ts). */
+  readonly target?: RouteTarget;
   /** A required JSON body. Use `body` for other media types. */
   readonly json?: z.ZodType;
   readonly body?: NonNullable<NonNullable<RouteConfig["request"]>["body"]>;
   /** The successful response. Other fields are those of an OpenAPI response. */
   readonly response: { status: 200 | 201 | 202 | 204; description: string };
+}
+
+/** The object that a route changes. */
+export interface RouteTarget {
+  /** Names it in an error, such as `the queue`. */
+  readonly name: string;
+  /** Returns its current version, or `null` if it doesn't exist. It gets the path's parameters. */
+  versionOf(broker: Broker, params: unknown): Promise<string | null>;
 }
 
 type InputOf<Spec extends RouteSpec> = {
@@ -101,12 +112,17 @@ export function route<Spec extends RouteSpec>(
   const {
     id,
     summary,
+    target,
     description,
     isUnstable,
     json,
     response: { status, ...response },
     ...request
-  } = { ...spec, ...input.query && { query: input.query } };
+  } = {
+    ...spec,
+    ...input.query && { query: input.query },
+    ...input.headers && { headers: input.headers },
+  };
   const body = json ? { required: true, ...contentOf(json) } : spec.body;
   const config = {
     method: method.toLowerCase() as RouteConfig["method"],
@@ -122,6 +138,10 @@ export function route<Spec extends RouteSpec>(
   const respond = async (context: Context<AppEnv>, deps: HttpDeps): Promise<Response> => {
     const call = new ValidatedCall(context, { deps, input });
     if (jsonSchema) call.json = await readJson(context, { jsonSchema, isRequired: !!json });
+    const seen = target && (call.headers as { "if-match"?: string })["if-match"];
+    if (seen !== undefined && seen !== await target!.versionOf(call.broker, call.params)) {
+      throw changedError(target!.name);
+    }
     const result = await handle(call as RouteCall as RouteCall & InputOf<Spec>);
     if (result instanceof Response) return result;
     const headers = call.responseHeaders;
@@ -151,7 +171,8 @@ interface InputSchemas {
 }
 
 /** Adds `encoding` to a route with a free name, unless the route decodes that name by itself. */
-function inputSchemasOf({ headers, params, query }: RouteSpec): InputSchemas {
+function inputSchemasOf({ headers: own, params, query, target }: RouteSpec): InputSchemas {
+  const headers = target ? (own ?? z.object()).extend(IF_MATCH) : own;
   const freeName = freeNameOf(params);
   if (freeName === undefined || query?.shape.encoding) return { params, query, headers };
   const encoding = NameEncoding.describe(`Encoding of \`${freeName}\` in the path`);
@@ -224,6 +245,7 @@ async function readJson(
   const type = mediaTypeOf(request.header("content-type"));
   if (hasJsonBody(request)) {
     const text = await request.text();
+    if (text === "" && !isRequired) return undefined;
     const scheduler = text.length > SLICED_CHARS_MIN ? env.session.client.clock.scheduler : null;
     if (scheduler?.isTimeUp) await scheduler.next("request");
     const json = parseJson(text);

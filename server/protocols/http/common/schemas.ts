@@ -112,6 +112,12 @@ export function listOf<Item extends z.ZodType>(item: Item): z.ZodPreprocess<z.Zo
   return z.preprocess(upToFirstInvalid, z.array(item));
 }
 
+/**
+ * An offset in one partition. Without a name, openapi-python-client skips each operation with it.
+ */
+export const PartitionOffset = only({ partition: count.max(PARTITION_MAX), offset: count })
+  .openapi("TrimOffset");
+
 export const TopicName: z.ZodString = z.string().regex(
   /^[A-Za-z0-9._-]{1,255}$/,
   "a topic name must have 1 to 255 letters, digits, dots, dashes or underscores",
@@ -143,7 +149,9 @@ export function pageOf<Item>(
   nameOf: (item: Item) => string,
   { after = "", limit, search = "" }: z.infer<typeof PageQuery>,
 ): { items: Item[]; paging: { total: number; next: string | null } } {
-  const matching = sorted.filter((item) => nameOf(item).includes(search));
+  const matching = sorted.filter((item) =>
+    nameOf(item).toLowerCase().includes(search.toLowerCase())
+  );
   const rest = after === "" ? matching : matching.filter((item) => nameOf(item) > after);
   const next = rest.length > limit ? nameOf(rest[limit - 1]!) : null;
   return { items: rest.slice(0, limit), paging: { total: matching.length, next } };

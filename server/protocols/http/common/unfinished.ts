@@ -7,6 +7,8 @@
 import { printableText } from "../../../../world/mod.ts";
 import { counted } from "../../../../world/units.ts";
 import { type DeletedRange, withLimit } from "../../../common/mod.ts";
+import { GROUP_SETTINGS } from "../../../features/queues/mod.ts";
+import { DEAD_LETTER_PREFIX } from "../../../metadata/mod.ts";
 import type { RouteCall } from "./routes.ts";
 
 /** A deletion is often the remedy for a sick cluster, so it must not wait long for the reports. */
@@ -25,10 +27,14 @@ interface Readers {
  */
 export async function unfinishedWarnings(
   { access, broker, session: { client } }: Pick<RouteCall, "access" | "broker" | "session">,
-  { ranges, topic }: { ranges: readonly DeletedRange[]; topic: string },
+  { deletesTopic = false, ranges, topic }: {
+    ranges: readonly DeletedRange[];
+    topic: string;
+    deletesTopic?: boolean;
+  },
 ): Promise<string[]> {
   const deleted = ranges.filter(({ from, to }) => to > from);
-  if (deleted.length === 0) return [];
+  if (deleted.length === 0 && !deletesTopic) return [];
   const countFrom = ({ from, to }: DeletedRange, offset: number) =>
     Math.max(0, to - Math.max(from, offset));
 
@@ -58,12 +64,40 @@ export async function unfinishedWarnings(
     return { readers, isComplete: names.length === all.length };
   };
 
-  const warn = async (noun: string, work: Promise<Readers>) => {
+  // A queue's dead letters go with the queue, and with their messages in the dead-letter topic.
+  const deadLetters = async (): Promise<Readers> => {
+    const end = byPartition(deleted).get(0)?.to ?? 0;
+    const mayHaveSome = topic.startsWith(DEAD_LETTER_PREFIX) && end > 0;
+    const all = (deletesTopic || mayHaveSome ? await broker.queues.list() : [])
+      .map(({ name, topic }) => ({ queue: name, topic }))
+      .filter((name) =>
+        name.topic === topic ? deletesTopic : mayHaveSome &&
+          broker.queues.settings(name, { isShareGroup: false })
+              .valueOf(GROUP_SETTINGS.deadLetterTopic) === topic
+      );
+    const reports = await broker.queues.reports(all.slice(0, CHECKED_MAX));
+    const readers = reports.map((report) => ({
+      name: report.queue,
+      counts: report.partitions.flatMap((each) => each.deadLetterRanges)
+        .filter((range) => report.topic === topic || (range.topic === topic && range.from < end))
+        .map(({ count }) => count),
+    }));
+    return { readers, isComplete: all.length <= CHECKED_MAX };
+  };
+
+  const warn = async (noun: string, work: Promise<Readers>, loss = "unfinished message") => {
     const isDone = await withLimit(client.clock, WAIT_MS_MAX, work)
       .catch((error) => client.guard.reportIfBug(error));
-    return warningsOf(noun, isDone === true ? await work : { readers: [], isComplete: false });
+    return warningsOf(
+      { loss, noun },
+      isDone === true ? await work : { readers: [], isComplete: false },
+    );
   };
-  const warnings = (await Promise.all([warn("group", groups()), warn("queue", queues())])).flat();
+  const warnings = (await Promise.all([
+    warn("group", groups()),
+    warn("queue", queues()),
+    warn("queue", deadLetters(), "dead letter"),
+  ])).flat();
   // Only a wildcard matches the empty name. The warning doesn't reveal whether other groups exist.
   if (!access.may("describe", "group", "")) {
     warnings.push("Only the groups and queues that you may describe were checked.");
@@ -71,16 +105,19 @@ export async function unfinishedWarnings(
   return warnings;
 }
 
-function warningsOf(noun: string, { isComplete, readers }: Readers): string[] {
+function warningsOf(
+  { loss, noun }: { noun: string; loss: string },
+  { isComplete, readers }: Readers,
+): string[] {
   const behind = readers
     .map(({ counts, name }) => ({ name, count: counts.reduce((sum, each) => sum + each, 0) }))
     .filter(({ count }) => count > 0).sort((a, b) => b.count - a.count);
   const warnings = behind.slice(0, NAMED_MAX).map(({ count, name }) =>
-    `The ${noun} ${printableText(name)} loses up to ${counted(count, "unfinished message")}.`
+    `The ${noun} ${printableText(name)} loses up to ${counted(count, loss)}.`
   );
   const omitted = behind.length - NAMED_MAX;
   if (omitted > 0) warnings.push(`The same applies to ${counted(omitted, `more ${noun}`)}.`);
-  if (!isComplete) warnings.push(`Not all ${noun}s could be checked for unfinished messages.`);
+  if (!isComplete) warnings.push(`Not all ${noun}s could be checked for ${loss}s.`);
   return warnings;
 }
 

@@ -18,17 +18,20 @@ import {
   trendsOf,
 } from "../../../reports/mod.ts";
 import { timeText } from "../common/message_json.ts";
-import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
+import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
 import {
   count,
+  listOf,
   only,
   page,
   PageQuery,
   PARTITION_MAX,
+  PartitionOffset,
   time,
   TopicName,
   Trend,
 } from "../common/schemas.ts";
+import { Version, versionOf } from "../common/versions.ts";
 
 /** Time that the trends in a list cover, in milliseconds. */
 const LISTED_TREND_MS = 600_000;
@@ -115,6 +118,7 @@ export const GroupDetails = Group.extend({
   lagMs: count.nullable().describe("The largest known `lagMs` of the partitions"),
   causes: z.array(LagCause),
   rebalances: z.array(GroupRebalance).describe("The last 20 events, newest first"),
+  version: Version,
 }).openapi("GroupDetails");
 export type GroupDetails = z.infer<typeof GroupDetails>;
 
@@ -142,6 +146,8 @@ export const GroupReset = z.union([
       "A positive number counts from the next message, past transaction markers. " +
       "Of several partitions, only those with a committed offset move",
   ),
+  only({ topic: TopicName, dryRun: reset.dryRun, offsets: listOf(PartitionOffset) })
+    .describe("Reset to these offsets, such as those of a dry run"),
 ]).openapi("GroupReset");
 export type GroupReset = z.input<typeof GroupReset>;
 
@@ -160,6 +166,14 @@ export const GroupName: z.ZodString = z.string().min(1).max(1000).openapi({ exam
 /** The group's path parameter. */
 export const GroupPath = z.object({ group: GroupName });
 
+const GROUP: RouteTarget = {
+  name: "the group",
+  async versionOf(broker, { group }: { group: string }) {
+    const [report] = await broker.groupReports(group);
+    return report === undefined ? null : groupVersionOf(report);
+  },
+};
+
 /** The group routes. */
 export const GROUP_ROUTES: readonly Route[] = [
   route("GET /v1/groups", {
@@ -177,7 +191,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     const { reports, ...paging } = await broker.groupPage({
       ...query,
       hasAges: query.trend === "true",
-      matches: (name) => name.includes(search),
+      matches: (name) => name.toLowerCase().includes(search.toLowerCase()),
     });
     const listed = topic === undefined ? reports : restrictedTo(topic, reports);
     if (query.trend === "false") return { ...paging, groups: listed.map(groupOf) };
@@ -229,6 +243,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     id: "deleteGroup",
     summary: "Delete an empty group",
     params: GroupPath,
+    target: GROUP,
     response: noContent("The group and its offsets were deleted"),
   }, async ({ broker, params: { group } }) => {
     if ((await broker.groupReports(group)).length === 0) throw notFound(group);
@@ -239,14 +254,24 @@ export const GROUP_ROUTES: readonly Route[] = [
     id: "resetOffsets",
     summary: "Reset the offsets of an empty group",
     params: GroupPath,
+    target: GROUP,
     json: GroupReset,
     response: jsonOf(GroupChanges, "The old and new offsets"),
   }, async ({ broker, json, params }) => {
-    const { dryRun: isDryRun, partition = null, topic } = json;
+    const { dryRun: isDryRun, topic } = json;
+    const partition = "offsets" in json ? null : json.partition ?? null;
     const target = { topic, partition, to: targetOf(json), isDryRun };
     return { changes: [...await broker.resetGroup(params.group, target)] };
   }),
 ];
+
+/** A group's version changes with its committed offsets. */
+function groupVersionOf({ positions }: GroupReport): string {
+  const committed = positions.filter(({ committedOffset }) => committedOffset !== null);
+  return versionOf(
+    committed.map((each) => `${each.topic}/${each.partition}:${each.committedOffset}`).sort(),
+  );
+}
 
 function notFound(group: string): GroupError {
   return new GroupError("unknownGroup", `group ${group} not found`);
@@ -262,7 +287,8 @@ function restrictedTo(topic: string, reports: readonly SampledGroup[]): SampledG
   });
 }
 
-function targetOf(reset: GroupReset): ResetTarget["to"] {
+function targetOf(reset: z.output<typeof GroupReset>): ResetTarget["to"] {
+  if ("offsets" in reset) return { offsets: reset.offsets };
   if ("offset" in reset) return { offset: reset.offset };
   if ("shiftBy" in reset) return { shiftBy: reset.shiftBy };
   return "time" in reset ? { time: Date.parse(reset.time) } : reset.to;
@@ -305,6 +331,7 @@ function detailsOf(report: InspectedGroup): GroupDetails {
       return { topic, partition, committedOffset, endOffset, lag, lagMs, member, committedTime };
     }),
     lagMs: lagMsOf(report.positions),
+    version: groupVersionOf(report),
     causes: lagCausesOf(report),
     rebalances: report.rebalances.map(({ atMs, ...event }) => ({
       time: timeText(atMs)!,

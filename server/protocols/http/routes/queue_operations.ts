@@ -9,15 +9,29 @@ import { z } from "@hono/zod-openapi";
 import type { SeekTarget } from "../../../features/queues/mod.ts";
 import { timeText } from "../common/message_json.ts";
 import { HttpError } from "../common/problems.ts";
-import { QueueParams } from "./queues.ts";
-import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
-import { count, integer, only, PARTITION_MAX, time, Trend } from "../common/schemas.ts";
+import { DeadLetterLimit, QUEUE, QueueParams, requireDeadLetterLimit } from "./queues.ts";
+import { contentOf, jsonOf, noContent, type Route, route } from "../common/routes.ts";
+import {
+  count,
+  integer,
+  listOf,
+  only,
+  PARTITION_MAX,
+  PartitionOffset,
+  time,
+  Trend,
+} from "../common/schemas.ts";
 
 /** The result of a purge. */
 export const QueuePurge = z.object({
   purged: count.describe("Number of jobs that were available or delayed when the purge started"),
 }).openapi("QueuePurge");
 export type QueuePurge = z.infer<typeof QueuePurge>;
+
+const QueuePurgeEnds = only({
+  offsets: listOf(PartitionOffset).optional()
+    .describe("Purge only the jobs before these offsets, such as each partition's `endOffset`"),
+}).openapi("QueuePurgeEnds");
 
 /** The number of discarded dead letters. */
 export const QueueDiscard = z.object({ discarded: count }).openapi("QueueDiscard");
@@ -36,6 +50,8 @@ export const QueueSeek = z.union([
     time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
   }).describe("Seek to the first message at or after this time"),
   only({ ...seekOptions, to: z.enum(["earliest", "latest"]) }),
+  only({ dryRun: seekOptions.dryRun, offsets: listOf(PartitionOffset) })
+    .describe("Seek to these offsets, such as those of a dry run"),
 ]).openapi("QueueSeek");
 export type QueueSeek = z.infer<typeof QueueSeek>;
 
@@ -68,6 +84,9 @@ export type DeadLetter = z.infer<typeof DeadLetter>;
 export const DeadLetterPage = z.object({
   topic: z.string().describe("The dead-letter topic; empty if the queue has none"),
   deadLetters: z.array(DeadLetter),
+  earlierTopics: z.array(z.string()).optional().describe(
+    "Former dead-letter topics with pending dead letters. Those can only be redriven or discarded all at once",
+  ),
   next: count.nullable().describe(
     "`after` for the next page, even if this page is empty; null on the last page",
   ),
@@ -101,8 +120,13 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     summary: "Purge all available and delayed jobs",
     description: "Acquired jobs, dead letters and the topic are not affected.",
     params: QueueParams,
+    target: QUEUE,
+    body: contentOf(QueuePurgeEnds),
     response: jsonOf(QueuePurge, "The purge is durable"),
-  }, async ({ broker, params }) => ({ purged: await broker.queues.purge(params) })),
+  }, async ({ broker, json, params }) => {
+    const { offsets } = (json ?? {}) as z.output<typeof QueuePurgeEnds>;
+    return { purged: await broker.queues.purge(params, offsets && { offsets }) };
+  }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/seek", {
     id: "seekQueue",
@@ -110,10 +134,12 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     description:
       "Earlier messages count as acknowledged, and later ones become new jobs. All leases are revoked.",
     params: QueueParams,
+    target: QUEUE,
     json: QueueSeek,
     response: jsonOf(QueueChanges, "The old and new offsets"),
   }, async ({ broker, json, params }) => {
-    const { dryRun: isDryRun = false, partition = null } = json;
+    const { dryRun: isDryRun = false } = json;
+    const partition = "offsets" in json ? null : json.partition ?? null;
     const target = { to: targetOf(json), partition, isDryRun };
     return { changes: await broker.queues.seek(params, target) };
   }),
@@ -141,13 +167,15 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     id: "redriveDeadLetter",
     summary: "Redrive one dead letter",
     params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
+    target: QUEUE,
     response: noContent("The job is available again"),
   }, async ({ broker, params: { offset: deadLetterOffset, ...name } }) => {
     const outcome = await broker.queues.redriveSingle(name, { deadLetterOffset });
     if (outcome === "done") return;
     if (outcome === "deleted") {
       const detail =
-        `cannot redrive dead letter ${deadLetterOffset}: the original message was deleted from ${name.topic}`;
+        `cannot redrive dead letter ${deadLetterOffset}: the original message was deleted from ${name.topic}, ` +
+        "and no copy can be appended. The dead letter stays until you discard it";
       throw new HttpError(410, "offsetOutOfRange", detail);
     }
     throw unknownDeadLetter(name.queue, deadLetterOffset);
@@ -157,6 +185,7 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     id: "discardDeadLetter",
     summary: "Discard one dead letter",
     params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
+    target: QUEUE,
     response: jsonOf(QueueDiscard, "The queue no longer lists it"),
   }, async ({ broker, params: { offset, ...name } }) => {
     if (await broker.queues.discard(name, offset) === 0) {
@@ -170,20 +199,12 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     summary: "Discard all dead letters",
     description: "They stay in the dead-letter topic, but can't be redriven.",
     params: QueueParams,
-    query: z.object({
-      limit: offset.optional().describe("If there are more, discard none and return 409"),
-    }),
+    target: QUEUE,
+    query: DeadLetterLimit,
     response: jsonOf(QueueDiscard, "The queue no longer lists them"),
-  }, async ({ broker: { queues }, params, query: { limit } }) => {
-    const [report] = limit === undefined ? [] : await queues.reports([params]);
-    if (report !== undefined && report.deadLetters > limit!) {
-      throw new HttpError(
-        409,
-        "conflict",
-        `nothing was discarded, because there are now ${report.deadLetters} dead letters: look at the new ones`,
-      );
-    }
-    return { discarded: await queues.discard(params, null) };
+  }, async ({ broker, params, query }) => {
+    await requireDeadLetterLimit(broker, params, query);
+    return { discarded: await broker.queues.discard(params, null) };
   }),
 ];
 
@@ -194,6 +215,7 @@ function unknownDeadLetter(queue: string, offset: number): HttpError {
 }
 
 function targetOf(seek: QueueSeek): SeekTarget {
+  if ("offsets" in seek) return { offsets: seek.offsets };
   if ("offset" in seek) return { offset: seek.offset };
   return "time" in seek ? { timeMs: Date.parse(seek.time) } : seek.to;
 }

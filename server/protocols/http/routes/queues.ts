@@ -20,6 +20,7 @@ import {
   QUEUE_NAME_CHARS_MAX,
   type QueueName,
   type QueueNumbers,
+  type QueuePartition,
   type QueueReport,
   type Taken,
   unknownQueue,
@@ -27,7 +28,7 @@ import {
 import { type LargeValueSink, Message, messageJson, timeText } from "../common/message_json.ts";
 import { PAGE_BYTES_MAX } from "./messages.ts";
 import { HttpError, invalidRequest, problemOf } from "../common/problems.ts";
-import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
+import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
 import {
   count,
   integer,
@@ -42,6 +43,7 @@ import {
   UNSTABLE,
 } from "../common/schemas.ts";
 import { Setting, SettingChanges, settingsJson } from "../common/settings.ts";
+import { Version, versionOf } from "../common/versions.ts";
 
 /** Maximum number of messages per request. */
 const JOBS_MAX = 1000;
@@ -113,6 +115,7 @@ export const Queue = z.object({
   name: z.string(),
   ...numbers,
   unavailablePartitions: count.describe("Unavailable partitions, which the counts exclude"),
+  version: Version,
 }).openapi("Queue");
 export type Queue = z.infer<typeof Queue>;
 
@@ -136,7 +139,9 @@ export type QueuePage = z.infer<typeof QueuePage>;
 /** The result of a redrive. */
 export const RedriveResult = z.object({
   redriven: count.describe("Dead letters whose messages are available again"),
-  deleted: count.describe("Messages that exist neither in the topic nor in a dead letter"),
+  deleted: count.describe(
+    "Dead letters that can't be delivered, because their messages are gone and no copy can be appended",
+  ),
   remaining: count.describe("Dead letters that did not fit. Retry when the queue has capacity"),
 }).openapi("RedriveResult");
 export type RedriveResult = z.infer<typeof RedriveResult>;
@@ -151,6 +156,7 @@ export const PendingMessage = z.object({
   worker: z.string().nullable().describe("The lease holder, if the message is acquired"),
   timestamp: time.nullable().describe("The message's timestamp"),
   preview: z.string().nullable().describe("A prefix of the value"),
+  version: Version,
 }).openapi("PendingMessage");
 export type PendingMessage = z.infer<typeof PendingMessage>;
 
@@ -171,6 +177,47 @@ const reason = z.string().optional()
   .describe(`Stored in the dead letter, truncated to ${REASON_CHARS_MAX} characters`);
 const JOB_RESULTS = jsonOf(JobResults, "The durable result for each receipt");
 
+/** A queue's version changes with its settings, and when it is created again. */
+export const QUEUE: RouteTarget = {
+  name: "the queue",
+  async versionOf({ queues }, { queue, topic }: QueueName) {
+    const [info] = await queues.list({ queue, topic });
+    return info === undefined ? null : queueVersionOf(queues, { id: info.id, queue, topic });
+  },
+};
+
+/** A job's version changes with its state, and with its queue's version. */
+const JOB: RouteTarget = {
+  name: "the job or its queue",
+  async versionOf(
+    broker,
+    { offset, partition, queue, topic }: QueuePartition & { offset: number },
+  ) {
+    const jobs = await pendingJobs(broker, { queue, topic }, partition);
+    return jobs.find((job) => job.offset === offset)?.version ?? null;
+  },
+};
+
+/** Refuses a request that would drop more dead letters than its sender has seen. */
+export const DeadLetterLimit = z.object({
+  limit: integer(0, Number.MAX_SAFE_INTEGER).optional()
+    .describe("If the queue has more dead letters, change nothing and return 409"),
+});
+
+/** Applies {@link DeadLetterLimit}. @throws {HttpError} */
+export async function requireDeadLetterLimit(
+  { queues }: Broker,
+  name: QueueName,
+  { limit }: z.output<typeof DeadLetterLimit>,
+): Promise<void> {
+  const [report] = limit === undefined ? [] : await queues.reports([name]);
+  if (report === undefined || report.deadLetters <= limit!) return;
+  const detail =
+    `nothing was discarded, because there are now ${report.deadLetters} dead letters: ` +
+    "look at the new ones";
+  throw new HttpError(409, "conflict", detail);
+}
+
 /** The queue routes. */
 export const QUEUE_ROUTES: readonly Route[] = [
   route("GET /v1/queues", {
@@ -186,7 +233,10 @@ export const QUEUE_ROUTES: readonly Route[] = [
     ) => ({ queue, topic }));
     // A space sorts before every character of a topic name, so the key preserves the order.
     const { items, paging } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
-    return { ...paging, queues: (await queues.reports(items)).map(queueOf) };
+    return {
+      ...paging,
+      queues: (await queues.reports(items)).map((report) => queueOf(queues, report)),
+    };
   }),
 
   route("GET /v1/topics/{topic}/queues/{queue}", {
@@ -199,19 +249,24 @@ export const QUEUE_ROUTES: readonly Route[] = [
   route("PUT /v1/topics/{topic}/queues/{queue}", {
     id: "putQueue",
     summary: "Create a queue or change its settings",
-    description: "Settings are shared by all queues with the same name, across topics.",
+    description: "Settings are shared by all queues with the same name, across topics. " +
+      "With `If-None-Match: *`, the queue must be new, and inherits no settings of deleted queues.",
     params: QueueParams,
+    target: QUEUE,
+    headers: z.object({ "if-none-match": z.literal("*").optional() }),
     json: only({ settings: SettingChanges }),
     response: jsonOf(QueueDetails, "The queue"),
-  }, async ({ access, broker, json, params: name }) => {
-    const settingEntries = Object.entries(json.settings);
-    const changes = parseSettings(GROUP_SETTINGS, settingEntries);
+  }, async ({ access, broker, headers, json, params: name }) => {
+    let changes = parseSettings(GROUP_SETTINGS, Object.entries(json.settings));
     // Check the ACLs first, so that a denied request changes nothing.
     access.must("read", "group", name.queue);
     access.must("read", "topic", name.topic);
     await broker.logStartOffset(name.topic);
-    if (settingEntries.length > 0) await broker.queues.configure(name.queue, changes);
-    await broker.queues.create(name, HTTP_QUEUE);
+    if (headers["if-none-match"]) changes = { ...await resetsForNew(broker, name), ...changes };
+    if (Object.keys(changes).length > 0) await broker.queues.configure(name.queue, changes);
+    if (!("if-match" in headers && headers["if-match"])) {
+      await broker.queues.create(name, HTTP_QUEUE);
+    }
     return await detailsOf(broker, name);
   }),
 
@@ -221,8 +276,13 @@ export const QUEUE_ROUTES: readonly Route[] = [
     description:
       "The topic keeps its messages. Workers get `unknownQueue` until PUT creates the queue again.",
     params: QueueParams,
+    target: QUEUE,
+    query: DeadLetterLimit,
     response: noContent("The queue was deleted"),
-  }, ({ broker, params }) => broker.queues.delete(params, { withSettings: true })),
+  }, async ({ broker, params, query }) => {
+    await requireDeadLetterLimit(broker, params, query);
+    await broker.queues.delete(params, { withSettings: true });
+  }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/acquire", {
     id: "acquireJobs",
@@ -323,14 +383,25 @@ export const QUEUE_ROUTES: readonly Route[] = [
       acknowledge(broker, params, { receipts, ms, action: "renew" }),
   ),
 
-  route("POST /v1/topics/{topic}/queues/{queue}/redrive", {
-    id: "redriveDeadLetters",
-    summary: "Redrive dead letters",
-    description:
-      "Makes their messages available again, in this queue only. A deleted message is appended again.",
-    params: QueueParams,
-    response: jsonOf(RedriveResult, "The result of the redrive"),
-  }, ({ broker, params }) => broker.queues.redriveMessages(params)),
+  route(
+    "POST /v1/topics/{topic}/queues/{queue}/redrive",
+    {
+      id: "redriveDeadLetters",
+      summary: "Redrive dead letters",
+      description:
+        "Makes their messages available again, in this queue only. A deleted message is appended again, " +
+        "unless the topic is compacted. A dead letter that can't be delivered stays pending.",
+      params: QueueParams,
+      target: QUEUE,
+      query: z.object({
+        discardDeleted: z.enum(["true", "false"]).optional()
+          .describe("Discard the dead letters that can't be delivered"),
+      }),
+      response: jsonOf(RedriveResult, "The result of the redrive"),
+    },
+    ({ broker, params, query }) =>
+      broker.queues.redriveMessages(params, { discardsDeleted: query.discardDeleted === "true" }),
+  ),
 
   route("GET /v1/topics/{topic}/queues/{queue}/jobs", {
     id: "listJobs",
@@ -342,13 +413,9 @@ export const QUEUE_ROUTES: readonly Route[] = [
       partition: integer(0, PARTITION_MAX).optional().describe("Default: the first four with jobs"),
     }),
     response: jsonOf(PendingMessages, "The jobs"),
-  }, async ({ broker, params, query }) => {
-    const found = await broker.queues.unfinished(params, query.partition ?? null);
-    const jobs = found.map(({ dueMs, timestampMs, ...job }) => (
-      { ...job, dueTime: timeText(dueMs ?? -1), timestamp: timeText(timestampMs) }
-    ));
-    return { jobs };
-  }),
+  }, async ({ broker, params, query }) => (
+    { jobs: await pendingJobs(broker, params, query.partition ?? null) }
+  )),
 
   route("POST /v1/topics/{topic}/queues/{queue}/jobs/{partition}/{offset}/{action}", {
     id: "actOnJob",
@@ -360,6 +427,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
       offset: integer(0, Number.MAX_SAFE_INTEGER),
       action: z.enum(["release", "reject"]),
     }),
+    target: JOB,
     response: noContent("The change is durable"),
   }, async ({ broker, params: { action, offset, ...target } }) => {
     if (await broker.queues.decide(target, offset, action)) return;
@@ -368,6 +436,45 @@ export const QUEUE_ROUTES: readonly Route[] = [
     throw new HttpError(409, "leaseLost", text);
   }),
 ];
+
+function queueVersionOf(queues: Broker["queues"], name: QueueName & { id: number }): string {
+  return versionOf(name.id, Object.entries(queues.settings(name, HTTP_QUEUE).overrides).sort());
+}
+
+async function pendingJobs(
+  broker: Broker,
+  name: QueueName,
+  partition: number | null,
+): Promise<PendingMessage[]> {
+  const queue = await QUEUE.versionOf(broker, name);
+  return (await broker.queues.unfinished(name, partition)).map((
+    { dueMs, timestampMs, ...job },
+  ) => ({
+    ...job,
+    dueTime: timeText(dueMs ?? -1),
+    timestamp: timeText(timestampMs),
+    version: versionOf(queue, job.state, job.attempts),
+  }));
+}
+
+/**
+ * Returns the changes that remove the settings which deleted queues of this name have left behind.
+ * @throws {HttpError} if the queue exists.
+ */
+async function resetsForNew({ queues }: Broker, name: QueueName): Promise<Record<string, null>> {
+  const namesakes = await queues.list({ queue: name.queue });
+  if (namesakes.some(({ topic }) => topic === name.topic)) {
+    throw new HttpError(
+      409,
+      "conflict",
+      `${name.topic} already has a queue ${name.queue}: choose another name`,
+    );
+  }
+  const left = namesakes.length > 0 ? [] : Object.keys(queues.settings(name, HTTP_QUEUE).overrides);
+  return Object.fromEntries(
+    left.filter((key) => !key.startsWith("consumer.")).map((key) => [key, null]),
+  );
+}
 
 function jobsOf(
   acquired: Taken,
@@ -441,9 +548,15 @@ function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
   };
 }
 
-function queueOf(report: QueueReport): Queue {
+function queueOf(queues: Broker["queues"], report: QueueReport): Queue {
   const { queue: name, topic, unavailable: unavailablePartitions } = report;
-  return { topic, name, ...numbersOf(report), unavailablePartitions };
+  return {
+    topic,
+    name,
+    ...numbersOf(report),
+    unavailablePartitions,
+    version: queueVersionOf(queues, report),
+  };
 }
 
 async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDetails> {
@@ -451,7 +564,7 @@ async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDeta
   const [report] = await queues.reports([name]);
   if (report === undefined) throw unknownQueue(name);
   return {
-    ...queueOf(report),
+    ...queueOf(queues, report),
     workers: [...report.workers],
     partitions: report.partitions.map((each) => (
       {

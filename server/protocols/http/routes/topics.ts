@@ -16,7 +16,7 @@ import {
 } from "../../../common/mod.ts";
 import { isCompacted, retentionIn, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { invalidRequest } from "../common/problems.ts";
-import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
+import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
 import {
   changeOf,
   count,
@@ -182,6 +182,13 @@ const DeletionQuery = z.object({
   before: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first message to keep"),
 });
 
+/** A topic's version is its id. */
+export const TOPIC: RouteTarget = {
+  name: "the topic",
+  versionOf: async (broker, { topic }: { topic: string }) =>
+    (await broker.describeTopic(topic))?.topicId ?? null,
+};
+
 /** The topic routes. */
 export const TOPIC_ROUTES: readonly Route[] = [
   route("GET /v1/topics", {
@@ -223,6 +230,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
     id: "alterTopic",
     summary: "Update a topic",
     params: TopicPath,
+    target: TOPIC,
     query: ChangeQuery,
     json: TopicChange,
     response: jsonOf(
@@ -268,6 +276,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
     id: "deleteMessages",
     summary: "Delete messages before an offset",
     params: TopicPath,
+    target: TOPIC,
     query: DeletionQuery,
     response: jsonOf(TopicDetails, "The topic after the deletion"),
   }, async ({ broker, params: { topic }, query }) => {

@@ -25,6 +25,7 @@ import { messageOf, type NewMessage } from "../common/message_json.ts";
 import { HttpError } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { count, listOf, only, PARTITION_MAX, TopicName } from "../common/schemas.ts";
+import { changedError, IF_MATCH, Version } from "../common/versions.ts";
 import { CommittingMember, memberOf } from "./members.ts";
 import { mapMessages, MessageInput } from "../common/json_values.ts";
 
@@ -74,6 +75,7 @@ export type CommittedTransaction = z.infer<typeof CommittedTransaction>;
 export const Transaction = z.object({
   transactionalId: z.string().nullable().describe("Null for a hanging transaction"),
   producerId: z.string().describe("A number with up to 19 digits"),
+  version: Version,
   owner: z.string().nullable().describe("The producer's user; empty if there is none"),
   state: z.enum(["open", "committing", "aborting", "hanging"])
     .describe("A `hanging` transaction is unknown to the coordinator, so it never times out"),
@@ -141,9 +143,12 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
       producerId: z.string().regex(/^\d{1,19}$/, "expected a producerId from GET /v1/transactions")
         .openapi({ example: "4711" }),
     }),
+    // The coordinator checks the version, because a producer can begin its next transaction at
+    // once.
+    headers: z.object(IF_MATCH),
     response: noContent("The transaction was aborted"),
-  }, async ({ broker, params: { producerId } }) => {
-    const row = mustFind(await broker.openTransactions(), producerId);
+  }, async ({ broker, headers: { "if-match": seen }, params: { producerId } }) => {
+    const row = mustFind(await broker.openTransactions(), { producerId, seen });
     if (row.transactionalId === null) {
       for (const name of row.partitions) {
         const open = (await broker.transactionAdmin.producers(name))
@@ -151,17 +156,23 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
         if (open === undefined) continue;
         await broker.transactionAdmin.abortHanging(name, { ...open, epoch: open.producerEpoch });
       }
-    } else if (!await broker.transactionAdmin.abort(row.transactionalId)) {
-      const detail = `transaction ${row.transactionalId} is already committing or aborting`;
+    } else if (!await broker.transactionAdmin.abort(row.transactionalId, Number(row.version))) {
+      const detail =
+        `transaction ${row.transactionalId} is already committing or aborting, or has ended`;
       throw new HttpError(409, "invalidTransactionState", detail);
     }
   }),
 ];
 
-/** Returns the producer's oldest open transaction. */
-function mustFind(report: TransactionsReport, producerId: string): TransactionsReport[number] {
-  const row = report.find((each) => each.producerId === producerId);
+/** Returns the producer's transaction with the version `seen`, or else its oldest open one. */
+function mustFind(
+  report: TransactionsReport,
+  { producerId, seen }: { producerId: string; seen: string | undefined },
+): TransactionsReport[number] {
+  const rows = report.filter((each) => each.producerId === producerId);
+  const row = rows.find(({ version }) => version === (seen ?? version));
   if (row !== undefined) return row;
+  if (rows.length > 0) throw changedError("the producer's transaction");
   throw new HttpError(404, "unknownTransaction", `producer ${producerId} has no open transaction`);
 }
 

@@ -14,7 +14,15 @@ import {
 } from "../../../common/mod.ts";
 import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
 import { jsonOf, type Route, route } from "../common/routes.ts";
-import { count, listOf, only, PARTITION_MAX, partitionIn, TopicPath } from "../common/schemas.ts";
+import {
+  count,
+  listOf,
+  only,
+  PARTITION_MAX,
+  partitionIn,
+  PartitionOffset,
+  TopicPath,
+} from "../common/schemas.ts";
 import { unfinishedWarnings } from "../common/unfinished.ts";
 
 const PARTITION_LIMIT = { concurrency: 64 };
@@ -27,20 +35,22 @@ const scope = {
   dryRun: z.boolean().default(false).describe("Return the changes without applying them"),
 };
 
-// Without a name of its own, openapi-python-client skips the whole operation.
-const TrimOffset = only({ partition: count.max(PARTITION_MAX), offset: count })
-  .openapi("TrimOffset");
 const TopicTrim = z.union([
   only({ ...scope, offset: count }).describe("Delete the messages before this offset"),
   only({
     ...scope,
     time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
   }).describe("Delete up to the first message at or after this time, if an older one precedes it"),
-  only({ ...scope, to: z.literal("latest") }).describe("Delete all messages"),
+  only({
+    ...scope,
+    to: z.literal("latest"),
+    deletesTopic: z.boolean().optional()
+      .describe("In a dry run, also warn of what a deletion of the topic would lose"),
+  }).describe("Delete all messages"),
   only({
     topicId: scope.topicId,
     dryRun: scope.dryRun,
-    offsets: listOf(TrimOffset),
+    offsets: listOf(PartitionOffset),
   }).describe("Delete the messages before these offsets, such as those of a dry run"),
 ]).openapi("TopicTrim");
 type TopicTrim = z.infer<typeof TopicTrim>;
@@ -85,6 +95,7 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
   const warnings = await unfinishedWarnings({ access, broker, session }, {
     ranges: changes,
     topic,
+    deletesTopic: "deletesTopic" in json && json.deletesTopic === true,
   });
   return { changes, ...warnings.length > 0 && { warnings } };
 });

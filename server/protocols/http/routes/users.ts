@@ -13,8 +13,9 @@ import {
 } from "../../../common/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { HttpError } from "../common/problems.ts";
-import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
+import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
 import { changeOf, count, only, page, pageOf, PageQuery } from "../common/schemas.ts";
+import { Version, versionOf } from "../common/versions.ts";
 
 /** An ACL: one operation that is allowed on a resource pattern. */
 export const AclBinding = only({
@@ -44,6 +45,7 @@ export const User = z.object({
   hasOldPassword: z.boolean().describe("Whether a rotation keeps the previous password valid"),
   quota: Quota,
   acls: z.array(AclBinding),
+  version: Version,
 }).openapi("User");
 export type User = z.infer<typeof User>;
 
@@ -70,6 +72,14 @@ const AclChange = changeOf({
 const UserPath = z.object({
   name: z.string().min(1).max(255).openapi({ example: "alice" }),
 });
+
+const USER: RouteTarget = {
+  name: "the user",
+  async versionOf(broker, { name }: { name: string }) {
+    const report = (await broker.users.list()).find((user) => user.name === name);
+    return report === undefined ? null : userOf(report).version;
+  },
+};
 
 /** The user routes. */
 export const USER_ROUTES: readonly Route[] = [
@@ -98,6 +108,7 @@ export const USER_ROUTES: readonly Route[] = [
     description: "Omitted fields are unchanged. A new password logs the user out. " +
       "With `If-None-Match: *`, the request fails if the user exists.",
     params: UserPath,
+    target: USER,
     headers: z.object({ "if-none-match": z.literal("*").optional() }),
     json: UserChange,
     response: jsonOf(User, "The user"),
@@ -134,6 +145,7 @@ export const USER_ROUTES: readonly Route[] = [
     id: "deleteUser",
     summary: "Delete a user and its ACLs",
     params: UserPath,
+    target: USER,
     response: noContent("The user was deleted and logged out"),
   }, async ({ broker, params: { name } }) => {
     await findUser(broker, name);
@@ -144,6 +156,7 @@ export const USER_ROUTES: readonly Route[] = [
     id: "alterAcls",
     summary: "Grant and revoke ACLs",
     params: UserPath,
+    target: USER,
     json: AclChange,
     response: jsonOf(User, "The user"),
   }, async ({ broker, json: { add = [], remove = [] }, params }) => {
@@ -158,8 +171,16 @@ async function findUser(broker: Broker, name: string): Promise<User> {
   return userOf(report);
 }
 
-function userOf({ credentials, hasOldPassword, name, quota, acls }: UserReport): User {
-  return { name, canLogIn: credentials.length > 0, hasOldPassword, quota, acls: acls.map(aclJson) };
+function userOf({ credentials, hasOldPassword, name, quota, acls, version }: UserReport): User {
+  const canLogIn = credentials.length > 0;
+  return {
+    name,
+    canLogIn,
+    hasOldPassword,
+    quota,
+    acls: acls.map(aclJson),
+    version: versionOf(version, acls),
+  };
 }
 
 /** Converts an ACL to JSON, in which a prefix is written as `logs*`. */
