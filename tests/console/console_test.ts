@@ -309,7 +309,7 @@ async function useConsole(
     await page.getByRole("link", { name: "Groups" }).click();
     await row(/billing\s*5/).getByRole("link").click();
     await page.getByRole("button", { name: "Reset…" }).click();
-    await page.getByText("The group will replay 1,000 messages.").waitFor();
+    await page.getByText("replays up to 1,000 messages.").waitFor();
     await page.getByRole("button", { name: "Reset offsets" }).click();
     await dialog.waitFor({ state: "detached" });
     assert.equal((await client.offsets("orders", { group: "billing" }))[0]!.committedOffset, 0);
@@ -436,6 +436,7 @@ async function useConsole(
     await page.getByRole("button", { name: "Grant" }).click();
     await row("topic orders").waitFor();
     await page.getByRole("button", { name: "Revoke: read all topics" }).click();
+    await page.getByRole("button", { name: "Revoke", exact: true }).click();
     await row("all topics").waitFor({ state: "detached" });
     await page.getByLabel("Operation").selectOption("all");
     await page.getByLabel("Name").fill("orders");
@@ -443,8 +444,11 @@ async function useConsole(
     const revokeAll = page.getByRole("button", { name: "Revoke: all topic orders" });
     await revokeAll.waitFor();
     await page.getByRole("button", { name: "Revoke: write topic orders" }).click();
+    await page.getByRole("button", { name: "Revoke", exact: true }).click();
     await page.getByText("nothing was revoked").waitFor();
+    await page.keyboard.press("Escape");
     await revokeAll.click();
+    await page.getByRole("button", { name: "Revoke", exact: true }).click();
     await revokeAll.waitFor({ state: "detached" });
   });
 

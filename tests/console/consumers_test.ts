@@ -118,7 +118,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByLabel("Name").fill("senders");
     await page.getByLabel("Lease").fill("2m");
     await page.keyboard.press("Enter");
-    await page.getByText("Topic refunds already has a queue senders").waitFor();
+    await page.getByText("refunds already has a queue senders").waitFor();
     await page.getByLabel(/^Topic/).fill("emails");
     await page.getByText("also apply to queue senders of refunds").waitFor();
     await assertUsable(page, "new-queue");
@@ -195,7 +195,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByLabel(/^Partition/).selectOption("1");
     await page.getByText("Shift by").click();
     await page.getByLabel(/^Messages/).fill("1");
-    await page.getByText("The group will skip 1 message.").waitFor();
+    await page.getByText("This skips up to 1 message").waitFor();
     await assertUsable(page, "shift");
     await page.keyboard.press("Enter");
     await row(page, /^orders\/1 959/).waitFor();

@@ -100,7 +100,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await trim.click();
     await page.getByText("Before a time").click();
     await page.getByRole("dialog").getByLabel(/^Time/).fill("2021-01-01T00:00");
-    await page.getByText("This deletes 100 messages.").waitFor();
+    await page.getByText("This deletes up to 100 messages.").waitFor();
     await page.getByText("walrus restore --topic").waitFor();
     await assertUsable(page, "trim");
     assert.equal((await details(scene, "orders")).messageCount, 200);
@@ -109,7 +109,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await fact(page, /Messages\s*100$/);
 
     await trim.press("Enter");
-    await page.getByText("This deletes 100 messages.").waitFor();
+    await page.getByText("This deletes up to 100 messages.").waitFor();
     await page.keyboard.type("orders\n");
     await fact(page, /Messages\s*0$/);
     await page.getByRole("row", { name: /total/ }).first().waitFor({ state: "detached" });
@@ -121,7 +121,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await open(scene, "busy");
     await fact(page, /Messages\s*200$/);
     await page.getByRole("button", { name: "Trim or empty" }).click();
-    await page.getByText("This deletes 200 messages.").waitFor();
+    await page.getByText("This deletes up to 200 messages.").waitFor();
     await client.http("POST /v1/topics/busy/messages", [{ partition: 1, value: "late" }]);
     await page.keyboard.type("busy\n");
     await page.getByRole("dialog").waitFor({ state: "detached" });
@@ -134,7 +134,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await open(scene, "again");
     await fact(page, /Messages\s*200$/);
     await page.getByRole("button", { name: "Trim or empty" }).click();
-    await page.getByText("This deletes 200 messages.").waitFor();
+    await page.getByText("This deletes up to 200 messages.").waitFor();
     await client.http("DELETE /v1/topics/again");
     await createOrders(scene, "again");
     await page.keyboard.type("again\n");
