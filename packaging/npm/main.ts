@@ -1,5 +1,6 @@
 /**
- * `deno task npm`: builds the npm packages into `dist/npm`, without the tools of a release.
+ * `deno task npm`: builds the npm packages into `dist/npm`, without the tools of a release. With
+ * `--git`, it is the `prepare` script of `package.json`.
  *
  * @module
  */
@@ -7,11 +8,14 @@
 import { buildShim } from "../../ffi/mod.ts";
 import { print } from "../../world/real/mod.ts";
 import { DIST } from "../tools.ts";
-import { buildNpmPackages } from "./packages.ts";
+import { buildForGitInstall, buildNpmPackages } from "./packages.ts";
 
 const shim = await buildShim();
 if (!shim.ok) print(`The server package will not use io_uring: ${shim.reason}.`);
 const shims = shim.ok ? { [Deno.build.arch]: shim.path } : {};
-for (const path of await buildNpmPackages({ outputDir: `${DIST}/npm`, shims })) {
-  print(`Built ${path}.`);
+if (Deno.args.includes("--git")) await buildForGitInstall(shims);
+else {
+  for (const path of await buildNpmPackages({ outputDir: `${DIST}/npm`, shims })) {
+    print(`Built ${path}.`);
+  }
 }

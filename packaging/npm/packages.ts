@@ -5,10 +5,11 @@
  * @module
  */
 
-import { rm } from "node:fs/promises";
+import { cp, rm } from "node:fs/promises";
 import { resolve } from "node:path";
 import { commitOfSource, VERSION } from "../../cli/common/version.ts";
 import config from "../../deno.json" with { type: "json" };
+import repositoryManifest from "../../package.json" with { type: "json" };
 import { exclusively } from "../executable.ts";
 import { makeNotice } from "../notice.ts";
 import { bundleProgram } from "../program_bundle.ts";
@@ -20,8 +21,6 @@ export const LIBRARY_PACKAGE: string = config.name;
 /** Name of the package with the `walrus` command. */
 export const SERVER_PACKAGE: string = config.name.replace(/[^/]+$/, "server");
 
-/** See `world/real/node_ffi.ts`. */
-const KOFFI_PINNED = "3.3.6";
 const TIMEOUT_MS = 120_000;
 const FILES = `${ROOT}packaging/npm/files`;
 const STAGING = `${DIST}/build/npm`;
@@ -46,12 +45,34 @@ export function buildLibraryPackage(outputDir: string): Promise<string> {
 }
 
 /**
- * `stage` writes a package's files to {@link STAGING}, and returns its own fields of
- * `package.json`.
+ * Builds both packages into `dist/git`, where the repository's `package.json` expects them. npm
+ * runs this when it installs from a Git URL. The server lies where the library's `startWalrus`
+ * finds it. That file lists `deno` as optional, because Deno would otherwise download that package
+ * for each clone.
  */
-async function pack(stage: () => Promise<{ name: string }>, outputDir: string): Promise<string> {
+export function buildForGitInstall(shims: Shims): Promise<void> {
+  return exclusively(async () => {
+    await rm(`${DIST}/git`, { recursive: true, force: true });
+    await stageWith(stageLibrary);
+    await cp(STAGING, `${DIST}/git`, { recursive: true });
+    await stageWith(() => stageServer(shims));
+    await cp(STAGING, `${DIST}/git/node_modules/${SERVER_PACKAGE}`, { recursive: true });
+  });
+}
+
+/** Writes a package's files to {@link STAGING}, and returns its own fields of `package.json`. */
+type Stage = () => Promise<{ name: string }>;
+
+async function pack(stage: Stage, outputDir: string): Promise<string> {
+  await stageWith(stage);
+  await Deno.mkdir(outputDir, { recursive: true });
+  const name = await inStaging("npm", ["pack", "--pack-destination", resolve(outputDir)]);
+  return resolve(outputDir, name.trim());
+}
+
+async function stageWith(stage: Stage): Promise<void> {
   await rm(STAGING, { recursive: true, force: true });
-  for (const folder of [STAGING, outputDir]) await Deno.mkdir(folder, { recursive: true });
+  await Deno.mkdir(STAGING, { recursive: true });
   const common = {
     version: VERSION,
     license: config.license,
@@ -65,8 +86,6 @@ async function pack(stage: () => Promise<{ name: string }>, outputDir: string): 
   }
   // npm keeps the modes, which depend on the umask.
   await inStaging("chmod", ["-R", "u=rwX,go=rX", "."]);
-  const name = await inStaging("npm", ["pack", "--pack-destination", resolve(outputDir)]);
-  return resolve(outputDir, name.trim());
 }
 
 /**
@@ -93,7 +112,8 @@ async function stageLibrary(): Promise<{ name: string }> {
     ...JSON.parse(await Deno.readTextFile(`${STAGING}/package.json`)),
     description: "The Walrus client and embedded log, for Node.js and Deno",
     ...await addCommonJs(STAGING),
-    optionalDependencies: { koffi: KOFFI_PINNED },
+    // See `world/real/node_ffi.ts`.
+    optionalDependencies: { koffi: repositoryManifest.optionalDependencies.koffi },
   };
 }
 

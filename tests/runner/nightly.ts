@@ -187,7 +187,7 @@ export const PARTS: Readonly<Record<string, Part>> = {
     summary: "the npm packages, installed in an empty project",
     phases: files(
       ...clusterFiles("test_launcher"),
-      ...["heap", "library", "module_systems", "newcomer", "packages"]
+      ...["git_install", "heap", "library", "module_systems", "newcomer", "packages"]
         .map((name) => `tests/npm/${name}_test.ts`),
     ),
   },
