@@ -8,8 +8,8 @@ const notesOf = (version: string, env: Record<string, string> = {}) =>
 
 test("The release notes have only their version's section of the changelog", async () => {
   const { stdout } = await notesOf("0.2.0");
-  assert.match(stdout, /^### Migration from Kafka$/m);
-  assert.doesNotMatch(stdout, /^## |^### (Faults of 0.2.0|Libraries)$/m);
+  assert.match(stdout, /^Steps for 0.1:$/m);
+  assert.doesNotMatch(stdout, /^## |^Steps for 0.2 |The first version/m);
 });
 
 test("A version without a section in the changelog can't be published", async () => {

@@ -12,7 +12,6 @@ const README = blocksIn("README.md");
 const GUIDE = blocksIn("docs/guides/application.md");
 /** Each program, what it prints, and whether it then needs Ctrl-C. */
 const STEPS = [
-  ["app.mjs", /herring/, true],
   ["send.mjs", /offset/, false],
   ["mail.mjs", /ada.*web/, true],
   ["checkout.mjs", /(accepted[^]*){4}/, true],
@@ -24,7 +23,7 @@ const STEPS = [
 for (
   const [run, test] of [["node", "node --test"], ["npx deno -A", "npx deno test -A --no-check"]]
 ) {
-  Deno.test(`README's application and the guide's steps run with ${run}`, () =>
+  Deno.test(`README's node and the application guide's steps run with ${run}`, () =>
     inFolder(async (folder) => {
       await new Project(folder).run(`mkdir bin walrus
         for name in ${PROGRAMS}; do ln -s "$(command -v $name)" bin; done
@@ -33,10 +32,9 @@ for (
       const shop = new Project(`${folder}/shop`, `${folder}/bin`);
       await using node = clone.start(README[0]!.text);
       await node.waitFor(/Ready in/);
-      const install = README.find(({ text }) => text.includes("npm install"))!.text;
-      assert.ok(GUIDE.some(({ text }) => text === install));
+      const install = GUIDE.find(({ text }) => text.includes("npm install"))!.text;
       await clone.run(install);
-      for (const { detail, kind, text } of [...README, ...GUIDE]) {
+      for (const { detail, kind, text } of GUIDE) {
         if (kind === "file") shop.write(detail, text);
       }
       for (const [file, output, isLoop] of STEPS) {

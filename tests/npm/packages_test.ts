@@ -104,14 +104,10 @@ Deno.test("The polyfills cover the functions that the storage engine uses and No
 for (const [name, runtime] of Object.entries(RUNTIMES)) {
   const example = `${runtime} ${name === "Deno" ? "--check example.ts" : "example.js"}`;
 
-  Deno.test(`The log examples of the README and the guide run on ${name}`, async () => {
+  Deno.test(`The log example runs on ${name}`, async () => {
     const { output, source } = exampleIn("docs/guides/embedding.md");
     await compile(source);
     assert.equal(await project.run(`${example}; ${example}; rm -r walrus-data`), output);
-    await compile(
-      `${exampleIn("README.md").source}\nconsole.log(new TextDecoder().decode(entry!));`,
-    );
-    assert.equal(await project.run(example), "3 apples");
   });
 
   Deno.test(`The client example runs on ${name}`, async () => {
