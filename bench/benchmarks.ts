@@ -73,6 +73,11 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     needs: ["npm", "nats", "redis"],
     hasDir: true,
   },
+  interfaces: {
+    summary: "each feature through each interface, worst ratios first",
+    program: new URL("interfaces/main.ts", import.meta.url),
+    needs: ["kcat"],
+  },
   partitions: {
     summary: "10,000 partitions: memory, restart, failover",
     program: new URL("scaling/partitions.ts", import.meta.url),

@@ -149,10 +149,13 @@ export function publish(measured: readonly Recorded[] = []): void {
   for (const [file, text] of publishedFiles(measured)) Deno.writeTextFileSync(file, text);
 }
 
-/** Writes the tables of `compare-original` to the performance page. */
-export function publishOriginalTables(tables: readonly string[], conditions: string): void {
+/** Writes a benchmark's tables to the performance page. */
+export function publishTables(
+  benchmark: string,
+  { conditions, tables }: { tables: readonly string[]; conditions: string },
+): void {
   const content = [...tables, listOf([`${conditions}.`])].join("\n\n");
-  Deno.writeTextFileSync(...withSection(PAGE_FILE, { benchmark: "compare-original", content }));
+  Deno.writeTextFileSync(...withSection(PAGE_FILE, { benchmark, content }));
 }
 
 if (import.meta.main) publish();

@@ -17,7 +17,7 @@ import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { runProgram } from "../../tests/processes.ts";
 import { print } from "../../world/real/mod.ts";
-import { describeBuild, publishOriginalTables } from "../published.ts";
+import { describeBuild, publishTables } from "../published.ts";
 import { divide, rounded, summary } from "./comparison.ts";
 import type { LibraryTurn } from "./library_appends.ts";
 import { buildPeer, runPeer } from "./mod.ts";
@@ -145,5 +145,8 @@ if (values.record) {
   const conditions = [...recorded.flatMap(({ version }) => version ?? []), build, timing].join(
     ", ",
   );
-  publishOriginalTables(SYNCS.map((sync) => tableOf(recorded, sync)), conditions);
+  publishTables("compare-original", {
+    tables: SYNCS.map((sync) => tableOf(recorded, sync)),
+    conditions,
+  });
 }
