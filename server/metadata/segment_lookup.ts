@@ -85,3 +85,18 @@ export function segmentAt(partition: PartitionInfo, offset: number): SegmentInfo
   // An empty segment has the same base offset as its successor, so find the last match.
   return segments[bisect(segments.length, (at) => segments[at]!.baseOffset <= offset) - 1]!;
 }
+
+/**
+ * Returns the Unix times between which an offset was appended, from the seals of its segment and of
+ * the one before. An unknown time is 0 or Infinity.
+ */
+export function appendTimesOf(
+  { segments }: PartitionInfo,
+  offset: number,
+): { fromMs: number; toMs: number } {
+  const index = bisect(segments.length, (at) => segments[at]!.baseOffset <= offset) - 1;
+  return {
+    fromMs: segments[index - 1]?.sealedMs ?? 0,
+    toMs: segments[index]?.sealedMs || Infinity,
+  };
+}

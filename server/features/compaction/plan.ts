@@ -184,6 +184,9 @@ export interface JoinedSegments {
   readonly bytes: number;
 }
 
+/** How long after a growth of its topic a segment is sealed at most, in milliseconds. */
+const GROWTH_SEAL_MS_MAX = 5000;
+
 /**
  * Whether the next segment may be merged in. The result is at most 1.5 times `segmentBytes`, unless
  * an input segment was already larger.
@@ -196,6 +199,10 @@ export function mayJoin(
   if (segments.length >= MERGED_MAX || isHole(next)) return false;
   if (endOf(next) - segments[0]!.baseOffset > LOG_OFFSETS_MAX) return false;
   if (bytes >= segmentBytes / 2 && bytes + next.bytes! > segmentBytes) return false;
+  // Key lookups need the seal that followed a growth of the topic (key_lookup/write_order.ts).
+  const isAtGrowth = ({ untilMs }: { untilMs: number }) =>
+    Math.abs(segments.at(-1)!.sealedMs - untilMs) < GROWTH_SEAL_MS_MAX;
+  if (partition.topic.earlierCounts.some(isAtGrowth)) return false;
   // A merged segment has the seal time of its last input. If each run merged in newer segments, the
   // old messages would never expire.
   const { ms } = retentionOf(partition.topic);

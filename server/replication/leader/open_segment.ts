@@ -56,6 +56,8 @@ const VALID_WALL_MS_MIN = Date.UTC(2025, 0, 1);
  */
 export class OpenSegment {
   readonly writer: SegmentWriter;
+  /** The topic's partition count when the segment was opened. */
+  readonly partitionCount: number;
   readonly #context: SegmentContext;
   readonly #partition: string;
   readonly #info: SegmentInfo;
@@ -78,6 +80,8 @@ export class OpenSegment {
     this.#context = context;
     this.#partition = partition;
     this.#info = opened.info;
+    this.partitionCount =
+      context.metadata.state.partitions.get(partition)?.topic.partitions.length ?? 0;
     this.#firstMessageMs = opened.firstMessageMs;
     this.#emit = emitterOf(context.events, this.#target);
     this.#streams = new ReplicaStreams(opened.log.endPosition);

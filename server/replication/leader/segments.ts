@@ -16,6 +16,7 @@ import {
 } from "../../common/mod.ts";
 import {
   estimatedSnapshotBytes,
+  isCompacted,
   isInternal,
   METADATA_SOFT_LIMIT_RATIO,
   openSegmentOf,
@@ -23,6 +24,7 @@ import {
   promotedEndOf,
   type SegmentInfo,
   segmentOf,
+  type TopicInfo,
 } from "../../metadata/mod.ts";
 import type { Fences, Replicas } from "../follower/mod.ts";
 import { ValueBatches } from "../../records/mod.ts";
@@ -302,6 +304,9 @@ export class Segments {
       this.#leaderSegments.delete(name);
       return;
     }
+    if (partition.index === partition.topic.earlierCounts[0]?.partitions) {
+      this.#onGrowth(partition.topic);
+    }
     const open = openSegmentOf(partition);
     const led = this.#leaderSegments.get(name);
     if (led && (led.number !== open.number || !this.#isOwnedLocally(open))) {
@@ -326,6 +331,16 @@ export class Segments {
     }
     this.#opening.add(name);
     this.#scheduleOpen(name);
+  }
+
+  /**
+   * Seals a compacted topic's segments, so that key lookups know what was written before it grew.
+   */
+  #onGrowth(topic: TopicInfo): void {
+    for (const { name } of isCompacted(topic) ? topic.partitions : []) {
+      const segment = this.#leaderSegments.get(name);
+      if (segment !== undefined && segment.partitionCount < topic.partitions.length) segment.seal();
+    }
   }
 
   /** Opens a waiting segment when the scheduler admits it. */

@@ -229,7 +229,7 @@ for (const name of ["crc32", "murmur2", "custom"] as const) {
     await clock.runFor(100);
     await administer((broker) => broker.addPartitions("t", 3));
     // A producer that hasn't learned the new count yet.
-    if (isKnown) await write(name, { value: "stale", aheadMs: 30_000 });
+    if (isKnown) await write(name, { value: "stale" });
     await clock.runFor(100);
     await write(name, { value: "new", count: 3 });
     assert.deepEqual(await lookUpAll(), ["new"]);
@@ -237,6 +237,21 @@ for (const name of ["crc32", "murmur2", "custom"] as const) {
     // Some keys now belong in their first partition again, but haven't been written there.
     await administer((broker) => broker.addPartitions("t", 4));
     assert.deepEqual(await lookUpAll(), ["new"]);
+    if (isKnown) {
+      await clock.runFor(2000);
+      await write(name, { value: "newest", count: 4, aheadMs: -30_000 });
+      assert.deepEqual(await lookUpAll(), ["newest"]);
+    }
     finish();
   });
 }
+
+Deno.test("A lookup fails if a key's old partition is written after its new one", async () => {
+  const { administer, clock, finish, lookUpAll, write } = await setUpWriters("murmur2", 2);
+  await administer((broker) => broker.addPartitions("t", 3));
+  await write("murmur2", { value: "new", count: 3 });
+  await clock.runFor(100);
+  await write("murmur2", { value: "stale" });
+  assert.deepEqual(await lookUpAll(), ["conflict", "stale"]);
+  finish();
+});

@@ -16,7 +16,12 @@ import {
   withLimit,
 } from "../../../common/mod.ts";
 import { type Message, UNHELD_BYTES_MAX } from "../../../records/mod.ts";
-import { hasAppendTime, isCompacted, logStartOffsetOf } from "../../../metadata/mod.ts";
+import {
+  appendTimesOf,
+  hasAppendTime,
+  isCompacted,
+  logStartOffsetOf,
+} from "../../../metadata/mod.ts";
 import {
   findWatermarks,
   lastStableOffsetOf,
@@ -349,7 +354,13 @@ export class Tables implements TableApi {
     const { topic } = await this.#deps.routes.mustFindPartition(table.name, table.topicId);
     const latest = latestOf(candidates);
     if (hasAppendTime(topic.settings)) return latest;
-    const newest = newestWriteOf(key, candidates, {
+    // A tombstone's copy is written to an old partition on purpose.
+    const writes = candidates.map((each) =>
+      each.message?.headers.some(({ name }) => name === TOMBSTONE_COPY_HEADER)
+        ? each
+        : { ...each, appended: appendTimesOf(topic.partitions[each.partition]!, each.place.offset) }
+    );
+    const newest = newestWriteOf(key, writes, {
       partitions: topic.partitions.length,
       earlierCounts: topic.earlierCounts,
       sample: table.sample(),

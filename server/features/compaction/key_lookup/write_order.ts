@@ -8,6 +8,9 @@
  * For example, a topic grew from 2 to 3 partitions, and a key's hash is 4. Its message in partition
  * 0 (4 mod 2) is from the first era, so the one in partition 1 (4 mod 3) is newer.
  *
+ * A partition can fit several eras. A compacted topic's segments are sealed when it grows, so the
+ * times of those seals tell the eras apart. Only without them does the timestamp choose.
+ *
  * No topic records its partitioner. So each usual one is tested against a sample of the topic's
  * keys. If the topic has keys of two partitioners, none fits, and the order is unknown.
  *
@@ -35,11 +38,15 @@ const PROOF_KEYS_MIN = 8;
  * minutes to learn a new partition count, and its clock may be an hour ahead.
  */
 const LATE_MS_MAX = 65 * 60_000;
+/** Time from a growth to the seal that follows it, in milliseconds. */
+const SEAL_MS_MAX = 1000;
 
 /** A key's latest message in one partition. */
 export interface Write {
   readonly partition: number;
   readonly timestampMs: number;
+  /** The Unix times between which it was appended, by the nodes' clocks. Default: unknown. */
+  readonly appended?: { readonly fromMs: number; readonly toMs: number };
 }
 
 /** What is known about the placement of a topic's keys. */
@@ -99,8 +106,9 @@ function guessedCounts(
 }
 
 /**
- * Returns the only write of the newest era, or `null`. If a write's partition fits several eras,
- * its timestamp chooses among them.
+ * Returns the only write of the newest era, or `null`. It is also `null` if another write came
+ * after the end of its era and has a later timestamp: that is a second partitioner, or a producer
+ * with an old partition count.
  *
  * @param eras Newest first.
  * @param fits Whether the key belongs in partition `at` of `count` partitions.
@@ -110,14 +118,26 @@ function newestByEra<W extends Write>(
   eras: readonly EarlierCount[],
   fits: (count: number, at: number) => boolean,
 ): W | null {
-  const ages = writes.map(({ partition, timestampMs }) => {
+  const ages = writes.map((write) => {
+    const { fromMs = 0, toMs = Infinity } = write.appended ?? {};
+    const atMs = Math.min(Math.max(write.timestampMs, fromMs), toMs);
     const possible = [...eras.keys()].filter((age) =>
-      fits(eras[age]!.partitions, partition) && timestampMs <= eras[age]!.untilMs + LATE_MS_MAX
+      fits(eras[age]!.partitions, write.partition) && atMs <= eras[age]!.untilMs + LATE_MS_MAX
     );
-    return possible.find((age) => timestampMs >= (eras[age + 1]?.untilMs ?? 0)) ??
-      possible.at(-1) ?? NaN;
+    return possible.find((age, index) => {
+      const startMs = eras[age + 1]?.untilMs ?? 0;
+      const isAfterOlder = fromMs >= (eras[possible[index + 1]!]?.untilMs ?? Infinity);
+      return atMs >= startMs || (isAfterOlder && toMs > startMs + SEAL_MS_MAX);
+    }) ?? possible.at(-1) ?? NaN;
   });
   const youngest = Math.min(...ages);
-  const newest = writes.filter((_, index) => ages[index] === youngest);
-  return newest.length === 1 ? newest[0]! : null;
+  const [newest, tie] = writes.filter((_, index) => ages[index] === youngest);
+  if (newest === undefined || tie !== undefined) return null;
+  const isContradicted = writes.some(({ appended, timestampMs }, index) => {
+    const { untilMs } = eras[ages[index]!]!;
+    const isLate = appended &&
+      (appended.fromMs >= untilMs || appended.toMs > untilMs + SEAL_MS_MAX);
+    return isLate && timestampMs > Math.max(newest.timestampMs, untilMs);
+  });
+  return isContradicted ? null : newest;
 }
