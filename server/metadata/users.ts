@@ -128,6 +128,8 @@ export class UserTable {
   /** The public keys that a node has last fetched, as a JSON key set, by issuer name. */
   readonly issuerKeys: Map<string, { readonly source: string; readonly json: string }> = new Map();
   #withDefaults = new WeakMap<Quota, Quota>();
+  /** The index of the ACLs that changed last, because a script grants many to one user. */
+  #lastChanged: { list: readonly AclBinding[]; byKey: Map<string, AclBinding> } | null = null;
 
   /**
    * Returns a principal's quota, with the default for each unset limit. The object is the same
@@ -240,14 +242,18 @@ export class UserTable {
       return `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
     }
     const before = this.acls.get(user) ?? [];
-    const acls = new Map(before.map((acl) => [aclKeyOf(acl), acl]));
+    const acls = this.#lastChanged?.list === before
+      ? this.#lastChanged.byKey
+      : new Map(before.map((acl) => [aclKeyOf(acl), acl]));
+    this.#lastChanged = null;
     for (const acl of remove) acls.delete(aclKeyOf(acl));
     for (const acl of add) acls.set(aclKeyOf(acl), acl);
     const count = this.aclCount + acls.size - before.length;
     if (count > ACLS_MAX && acls.size > before.length) {
       return `the limit of ${ACLS_MAX} ACLs is reached: use prefixed ACLs, such as logs*`;
     }
-    if (acls.size > 0) this.acls.set(user, [...acls.values()]);
+    this.#lastChanged = { list: [...acls.values()], byKey: acls };
+    if (acls.size > 0) this.acls.set(user, this.#lastChanged.list);
     else this.acls.delete(user);
     return null;
   }

@@ -90,15 +90,16 @@ export const CreateAcls = api({
   request: { creations: [CREATION] },
   response: { throttleTimeMs: { type: "int32", default: 0 }, results: [RESULT] },
 }, async ({ creations }, { broker: { users } }) => {
-  const results = [];
-  // Apply them sequentially, because each change replaces all of the user's ACLs in metadata.
-  for (const creation of creations) {
-    const grant = () => {
-      const add = [bindingOf(creation)];
-      return users.alterAcls(userOf(creation.principal), { add });
-    };
-    results.push(await outcomeOf(grant));
+  const grant = (group: typeof creations) =>
+    outcomeOf(() => users.alterAcls(userOf(group[0]!.principal), { add: group.map(bindingOf) }));
+  const outcomes = new Map<(typeof creations)[number], Awaited<ReturnType<typeof grant>>>();
+  for (const group of Map.groupBy(creations, ({ principal }) => principal).values()) {
+    const outcome = await grant(group);
+    // Each ACL has its own result, so an invalid one must not fail the others.
+    const isShared = outcome.errorCode === NO_ERROR.errorCode || group.length === 1;
+    for (const each of group) outcomes.set(each, isShared ? outcome : await grant([each]));
   }
+  const results = creations.map((creation) => outcomes.get(creation)!);
   return { results };
 });
 
