@@ -7,12 +7,12 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { splitPartition } from "../../wire/mod.ts";
 import {
-  messageCountText,
   movesText,
-  offsetsOf,
+  purgeBodyOf,
   purgedCountOf,
-  purgeOffsetsOf,
+  purgeText,
   queueLossText,
+  seekOffsetsOf,
 } from "../../server/common/message_count.ts";
 import type {
   DeadLetterPage,
@@ -173,15 +173,14 @@ function purgeCommand(deps: ShellDeps): Command {
       let shown: QueueDetails | undefined;
       const question = async () => {
         shown = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
-        const purged = purgedCountOf(shown);
-        const count = messageCountText(purged, "available or delayed message");
-        return purged.count === 0 ? null : `Discard ${count} of ${printableText(queue)}?`;
+        if (purgedCountOf(shown).count === 0) return null;
+        return `Discard ${purgeText(shown)}, from ${printableText(queue)}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was purged.", yes });
       const path = queuePath([topic, queue, "purge"]);
       const { purged } = await client.http<QueuePurge>(
         `POST ${path}`,
-        shown && { offsets: purgeOffsetsOf(shown) },
+        shown && purgeBodyOf(shown),
         ifUnchanged(shown),
       );
       printOk(deps.output, ` ${counted(purged, "message")} purged`);
@@ -221,7 +220,7 @@ function seekCommand(deps: ShellDeps): Command {
           ...body,
           dryRun: true,
         });
-        body = { offsets: offsetsOf(changes) };
+        body = { offsets: seekOffsetsOf(changes) };
         const label = printableText(queue);
         return `${movesText(changes)} Reset the offsets of ${label} and revoke all its leases?`;
       };
@@ -322,7 +321,7 @@ function redriveCommand(deps: ShellDeps): Command {
     examples: ["queues redrive mails senders", "queues redrive mails senders 17"],
   }).argument("<topic>").argument("<queue>")
     .argument("[id]", "redrive only this dead letter (see dead-letters)", deadLetterOffset)
-    .option("--discard-deleted", "discard the dead letters that can't be delivered")
+    .option("--discard-deleted", "without an id: discard those that can't be delivered")
     .option("--json", "print JSON")
     .clientAction(
       async (
@@ -334,7 +333,7 @@ function redriveCommand(deps: ShellDeps): Command {
       ) => {
         const one = id === undefined ? [] : ["dead-letters", id];
         const path = queuePath([topic, queue, ...one, "redrive"], {
-          discardDeleted: discardDeleted && "true",
+          discardDeleted: id === undefined ? discardDeleted && "true" : undefined,
         });
         const result = id === undefined
           ? await client.http<RedriveResult>(`POST ${path}`)

@@ -7,10 +7,10 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import {
-  messageCountText,
   movesText,
-  purgedCountOf,
-  purgeOffsetsOf,
+  purgeBodyOf,
+  purgeText,
+  seekOffsetsOf,
 } from "../../server/common/message_count.ts";
 import {
   apiPath,
@@ -77,12 +77,10 @@ function PurgeDialog(props: { queue: QueueDetails; onClose: () => void }): JSX.E
       onClose={props.onClose}
       path={pathOf(queue, "purge")}
       version={queue.version}
-      body={{ offsets: purgeOffsetsOf(queue) }}
+      body={purgeBodyOf(queue)}
     >
       <p>
-        This discards{" "}
-        {messageCountText(purgedCountOf(queue), "available or delayed message")}. New messages,
-        in-flight messages, dead letters and the topic are not affected.
+        This discards {purgeText(queue)}. New messages, dead letters and the topic are not affected.
       </p>
     </RequestDialog>
   );
@@ -91,7 +89,7 @@ function PurgeDialog(props: { queue: QueueDetails; onClose: () => void }): JSX.E
 function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => void }): JSX.Element {
   const version = useShown(queue.version);
   const path = pathOf(queue, "seek");
-  const { body, fields, preview } = useOffsetReset<QueueChanges>({
+  const { fields, preview } = useOffsetReset<QueueChanges>({
     label: "Seek to",
     path,
     partitions: queue.partitions,
@@ -104,7 +102,7 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
       isDisabled={preview.value === null}
       onClose={onClose}
       path={path}
-      body={body}
+      body={{ offsets: seekOffsetsOf(preview.value?.changes ?? []) }}
       version={version}
     >
       {fields}

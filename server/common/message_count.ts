@@ -76,9 +76,23 @@ export function offsetsOf(
   return changes.map(({ partition, to }) => ({ partition, offset: to }));
 }
 
-/** Returns the `offsets` of a purge that spares the jobs which arrive after the queue was shown. */
-export function purgeOffsetsOf(
-  { partitions }: { partitions: readonly { partition: number; endOffset: number }[] },
-): { partition: number; offset: number }[] {
-  return partitions.map(({ endOffset, partition }) => ({ partition, offset: endOffset }));
+/** Like {@link offsetsOf}, for a queue's seek, which also checks `from`. */
+export function seekOffsetsOf(changes: readonly OffsetMove[]): object[] {
+  return changes.map(({ from, partition, to }) => ({ partition, from, offset: to }));
+}
+
+/** Says what a purge discards. */
+export function purgeText(queue: QueueCounts): string {
+  return messageCountText(purgedCountOf(queue), "available or delayed message") +
+    (queue.acquired > 0 ? `, and any of the ${queue.acquired} in flight that fail until then` : "");
+}
+
+/** Returns the body of a purge that discards no more than {@link purgeText} has said. */
+export function purgeBodyOf(
+  queue: QueueCounts & { partitions: readonly { partition: number; endOffset: number }[] },
+): object {
+  return {
+    offsets: queue.partitions.map(({ endOffset, partition }) => ({ partition, offset: endOffset })),
+    limit: queue.available + queue.delayed + queue.acquired,
+  };
 }

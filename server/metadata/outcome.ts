@@ -10,8 +10,10 @@ export type Outcome = { ok: true } | { ok: false; reason: string };
 /** A change made by a command. */
 export type Change =
   | { kind: "node"; id: number }
-  /** Queues were created, deleted or reconfigured. */
-  | { kind: "queues" }
+  /**
+   * Queues were created, deleted or reconfigured. With `createdIn`, one was added to that topic.
+   */
+  | { kind: "queues"; createdIn?: string }
   /** A mirror, or the state of one of its topics, changed. */
   | { kind: "mirrors" }
   /** The value of a cluster-wide setting changed. */

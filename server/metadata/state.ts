@@ -220,7 +220,8 @@ export class MetadataState {
       case "deleteQueue":
       case "configureQueue": {
         const problem = this.queues.apply(command, this);
-        if (problem === null) changes.push({ kind: "queues" });
+        const created = command.kind === "createQueue" && { createdIn: command.topic };
+        if (problem === null) changes.push({ kind: "queues", ...created });
         return problem;
       }
       case "configureNodes":

@@ -89,7 +89,10 @@ export class MessageReader {
     this.#recordEndOffset = records.firstOffset;
   }
 
-  /** The offset after the last message, once `next()` has returned false. */
+  /**
+   * The offset after the current log record, or after the last one once `next()` has returned
+   * false.
+   */
   get endOffset(): number {
     return this.#recordEndOffset;
   }

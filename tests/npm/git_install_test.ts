@@ -34,6 +34,7 @@ Deno.test("Each install from the repository starts a node, stores a message and 
       .flatMap(({ text }) => text.split("\n")).filter((line) => /git\+|^deno install/.test(line))
       .map((line) => line.replace(/git\+\S+/, `git+file://${folder}/walrus`));
     const use = async (walrus: string) => {
+      await shop.run(`${walrus} version`);
       await using node = shop.start(`${walrus} ${SERVE}`);
       const cli = `${walrus} cli --addr ${await node.waitFor(READY)}`;
       assert.match(await shop.run(`${cli} put t hello; ${cli} get t`), /^hello$/m);

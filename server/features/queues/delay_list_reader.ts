@@ -95,6 +95,11 @@ export class DelayListReader {
     this.#onChange = options.onChange;
   }
 
+  /** No list has a message at or after this offset. */
+  get endOffset(): number {
+    return this.#lists.endOffset;
+  }
+
   end(): void {
     this.#isClosed = true;
   }

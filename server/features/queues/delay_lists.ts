@@ -51,10 +51,13 @@ export const NO_MARK: ListKey = { dateMs: 0, first: 0 };
 export class DelayLists {
   readonly #state: QueueState;
   readonly #bounds: ListBounds;
+  /** No list has a message at or after this offset. */
+  endOffset: number;
 
   constructor(state: QueueState, bounds: ListBounds) {
     this.#state = state;
     this.#bounds = bounds;
+    this.endOffset = state.stored.next;
   }
 
   /** Whether enough messages are delayed to create a list, and the limits allow one. */
@@ -83,6 +86,7 @@ export class DelayLists {
     const earliestMs = stored.mark.dateMs + 1;
     const entries = this.#state.removeDelayed(at)
       .map((run) => run.dateMs < earliestMs ? { ...run, dateMs: earliestMs } : run);
+    this.endOffset = entries.reduce((most, { end }) => Math.max(most, end), this.endOffset);
     const writer = this.newWriter();
     for (const entry of entries.sort(compareKeys)) writer.add(entry);
     this.#add(writer, entries.reduce((sum, { end, first }) => sum + end - first, 0));
@@ -131,7 +135,7 @@ export class DelayLists {
     const hasUndelivered = runs.some(({ cause, dateMs }) =>
       cause === null && dateMs > 0 && dateMs <= mark.dateMs
     );
-    return hasUndelivered ? 0 : Math.min(state.capacity, 2 * this.#bounds.runsDelayed);
+    return hasUndelivered ? 0 : Math.min(state.capacity, 8 * this.#bounds.runsDelayed);
   }
 
   /**

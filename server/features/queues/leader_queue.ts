@@ -226,6 +226,8 @@ export class LeaderQueue {
       isUncommitted: policy.isUncommitted || next.first >= end,
       first: next.first,
       end: Math.min(next.end, next.first + offsets),
+      // A message beyond `end` may need another isolation level.
+      dueEnd: Math.min(end, state.dueEndFrom(next.first, request.count, before)),
       bytesMax: Math.min(request.bytesMax, READ_BYTES_MAX),
       dateMs: before.dateMs,
       queue: this.#info.name,
@@ -402,17 +404,29 @@ export class LeaderQueue {
   }
 
   /**
+   * Counts the messages that {@link purge} would drop.
+   * @throws {RejectedError} if it can't spare the later ones.
+   */
+  async countPurged(before: number): Promise<number> {
+    this.#requirePurgeable(before);
+    const { available, delayed, end } = await this.report({ mayRead: false });
+    return Math.max(0, available + delayed - this.#state.waitingFrom(before, end));
+  }
+
+  /** A delay list can only be dropped as a whole. */
+  #requirePurgeable(before: number): void {
+    if (this.#state.stored.lists.length === 0 || this.lists.endOffset <= before) return;
+    throw new RejectedError("delayed jobs may have arrived since the preview: preview it again");
+  }
+
+  /**
    * Drops the available and delayed messages, or those before an offset. Resolves when that is
    * committed.
    */
   async purge(before: number | null = null): Promise<void> {
     const { end } = this.#update();
-    const { lists, next } = this.#state.stored;
-    // A delay list can only be dropped as a whole.
-    if (lists.length > 0 && next > (before ?? next)) {
-      throw new RejectedError("delayed jobs may have arrived since the preview: preview it again");
-    }
-    this.#state.purge(Math.min(before ?? Infinity, Math.max(end, next)));
+    this.#requirePurgeable(before ?? Infinity);
+    this.#state.purge(Math.min(before ?? Infinity, Math.max(end, this.#state.stored.next)));
     this.#updateMemoryUsage();
     this.#invalid.atMs = -Infinity;
     await this.#partition.commit();

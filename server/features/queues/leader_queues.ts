@@ -163,9 +163,15 @@ export class LeaderQueues {
   /** Handles a metadata change. `null` means that anything may have changed. */
   metadataChanged(change: Change | null): void {
     if (this.#partitions.size + this.#ready.size + this.#empty.size === 0) return;
-    const { partitions, queues } = this.#deps.metadata.state;
+    const { partitions, queues, topics } = this.#deps.metadata.state;
     if (change?.kind === "partition") return this.#syncPartition(change.partition);
     if (change !== null && change.kind !== "queues") return;
+    if (change?.createdIn !== undefined) {
+      for (const { name } of topics.get(change.createdIn)?.partitions ?? []) {
+        if (this.#partitions.has(name)) this.#syncPartition(name);
+      }
+      return;
+    }
     for (const [id, ready] of this.#ready) {
       if (queues.byId.has(id)) continue;
       this.#ready.delete(id);

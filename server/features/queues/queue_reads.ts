@@ -80,6 +80,11 @@ interface BorrowedRecords extends StoredRecords {
 type RequestedSpan = Span & Pick<AcquireRequest, "bytesMax"> & {
   /** Whether the delivery already has a batch. If so, no further batch may exceed `bytesMax`. */
   readonly hasBatch: boolean;
+  /**
+   * The read continues up to this offset, within the batch in which it would end. Otherwise each of
+   * many scattered due messages would cost a walk through their large batch.
+   */
+  readonly dueEnd?: number;
   readonly dateMs: number;
   /** The queue's name. */
   readonly queue: string;
@@ -261,7 +266,7 @@ function spanOf(
   request: RequestedSpan,
   decompression: DecompressionBudget,
 ): Pick<ReadSpan, "end" | "first" | "invalid" | "messages" | "sizeBytes" | "unreadable"> {
-  const { bytesMax: maxBytes, first: offset } = request;
+  const { bytesMax: maxBytes, dueEnd = 0, first: offset } = request;
   const messages: { first: number; end: number; dateMs: number }[] = [];
   const unreadable: Span[] = [];
   const onUnreadable = (count: number, first: number) =>
@@ -275,7 +280,8 @@ function spanOf(
     let dateMs = 0;
     if (reader.hasHeaders && reader.producerEpoch === SERVER_EPOCH) {
       if (isForOtherQueue(reader.fields(), request.queue)) continue;
-    } else if (reader.hasHeaders) {
+    } else if (reader.hasHeaders && (reader.offset < request.end || reader.offset >= dueEnd)) {
+      // The queue already knows the due times of the other messages.
       const time = deliverAfterIn(reader.fields(), request.dateMs);
       if (typeof time === "string") {
         invalid.push({ offset: reader.offset, problem: time });
@@ -288,7 +294,8 @@ function spanOf(
       messages.push(last);
     }
     sizeBytes += reader.sizeBytes;
-    if (last.end >= request.end || sizeBytes >= maxBytes) end = last.end;
+    const wantedEnd = Math.max(request.end, Math.min(dueEnd, reader.endOffset));
+    if (last.end >= wantedEnd || sizeBytes >= maxBytes) end = last.end;
   }
   return {
     first: offset,

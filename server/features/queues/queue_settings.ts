@@ -112,7 +112,8 @@ export const GROUP_SETTINGS = defineSettings("group", {
     name: DEAD_LETTER_COPY_SETTING,
     type: BOOLEAN,
     default: true,
-    description: "Whether dead letters include a copy of the message.",
+    description:
+      "Whether dead letters include a copy of the message. Default: false for a share group with a chosen topic.",
     kafka: { default: "false" },
   },
   sessionMs: {
@@ -189,6 +190,9 @@ export class QueueSettings implements QueuePolicy {
     this.overrides = overrides;
     this.#defaults = {
       [DEAD_LETTER_TOPIC_SETTING]: defaultDeadLetterTopicOf(queue),
+      // ⛔ As in Kafka, a chosen topic gets no copies. Its readers may lack rights on the source.
+      ...queue.isShareGroup && DEAD_LETTER_TOPIC_SETTING in overrides &&
+        { [DEAD_LETTER_COPY_SETTING]: "false" },
       ...!queue.isShareGroup && {
         [GROUP_SETTINGS.start.name]: "earliest",
         [GROUP_SETTINGS.backoff.name]: "exponential",

@@ -251,6 +251,21 @@ export class QueueState {
     return due;
   }
 
+  /**
+   * Returns the offset after the next `count` due messages from `first` on, or after all of them.
+   */
+  dueEndFrom(first: number, count: number, at: CurrentTime): number {
+    const { runs } = this.stored;
+    let end = first;
+    for (let index = this.#indexOf(first); index < runs.length && count > 0; index++) {
+      const run = runs[index]!;
+      if (!isDue(run, at)) continue;
+      end = Math.min(run.end, run.first + count);
+      count -= end - run.first;
+    }
+    return end;
+  }
+
   /** Whether {@link nextToRead} would return a span. */
   hasWork(end: number, at: CurrentTime, policy: QueuePolicy): boolean {
     const { next, runs } = this.stored;
@@ -674,6 +689,15 @@ export class QueueState {
       if (first < end) this.#insert(index, { ...run, first, end });
       first = other?.end ?? run.end;
     }
+  }
+
+  /** Counts the available and delayed offsets from `first` to `end`, apart from delay lists. */
+  waitingFrom(first: number, end: number): number {
+    const { next, runs } = this.stored;
+    return runs.filter(isWaiting).reduce(
+      (sum, run) => sum + Math.max(0, run.end - Math.max(first, run.first)),
+      Math.max(0, end - Math.max(first, next)),
+    );
   }
 
   /**

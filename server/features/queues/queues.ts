@@ -18,6 +18,7 @@ import {
   type PartitionOffsets,
   partitionsMaxForMemory,
   READ_BYTES_MAX,
+  RejectedError,
   REQUEST_TIMEOUT_MS,
   UnavailableError,
   UnknownQueueError,
@@ -226,7 +227,7 @@ export interface QueueApi {
    * Drops all available and delayed messages, and returns their initial count. Acquired messages
    * are not affected. With `before`, neither are other partitions and later offsets.
    */
-  purge(name: QueueName, before?: PartitionOffsets): Promise<number>;
+  purge(name: QueueName, shown?: PurgeScope): Promise<number>;
   /**
    * Moves the queue to a new offset in one partition, or in all if `partition` is `null`. Messages
    * before that offset count as finished, the others are delivered as new, and all leases end.
@@ -298,6 +299,11 @@ export interface QueueApi {
    */
   reports(names: readonly QueueName[]): Promise<QueueReport[]>;
 }
+
+/**
+ * Limits a purge to the jobs before these offsets. If there are more than `limit`, it is refused.
+ */
+type PurgeScope = PartitionOffsets & { readonly limit?: number | undefined };
 
 /** Implements the queue operations for all client protocols, which call it through the broker. */
 export class Queues implements QueueApi {
@@ -594,22 +600,34 @@ export class Queues implements QueueApi {
     return { queue, topic, quotaOwner: name.owner ?? "" };
   }
 
-  async purge(name: QueueName, before?: PartitionOffsets): Promise<number> {
+  async purge(name: QueueName, shown?: PurgeScope): Promise<number> {
     const queue = await this.#reportOf(name);
-    const all: { report: PartitionQueueReport; offset: number | null }[] = before
-      ? reportsAt(queue, before)
+    const all: { report: PartitionQueueReport; offset: number | null }[] = shown
+      ? reportsAt(queue, shown)
       : requireReports(queue, null).map((report) => ({ report, offset: null }));
     const targets = all.filter(({ report }) => report.start < report.end);
+    // ⛔ All leaders agree before any changes. One of 0.6.2, which would ignore the offset, fails
+    // here.
+    const counts = await mapConcurrently(
+      targets,
+      async ({ offset, report: { available, delayed, partition } }) =>
+        offset === null
+          ? available + delayed
+          : await this.#change({ ...name, partition }, this.#rpc.countPurged, [offset]),
+      PARTITION_LIMIT,
+    );
+    const count = counts.reduce((sum, each) => sum + each, 0);
+    if (count > (shown?.limit ?? Infinity)) {
+      throw new RejectedError(
+        `nothing was done, because it would now purge ${count} jobs: look at the queue again`,
+      );
+    }
     await this.#changeAll(
       targets,
       ({ offset, report: { partition } }) =>
         this.#change({ ...name, partition }, this.#rpc.purge, [offset]),
     );
-    return targets.reduce(
-      (sum, { offset, report: { available, delayed, end } }) =>
-        sum + Math.max(0, available + delayed - Math.max(0, end - (offset ?? end))),
-      0,
-    );
+    return count;
   }
 
   async seek(
@@ -855,10 +873,9 @@ export class Queues implements QueueApi {
   async list(wanted: Partial<QueueName> = {}): Promise<QueueInfo[]> {
     const { metadata, routes } = this.#deps;
     await routes.refresh("the queues may have changed");
-    return [...metadata.state.queues.byId.values()]
-      .filter(({ name, topic }) =>
-        (wanted.queue ?? name) === name && (wanted.topic ?? topic) === topic
-      )
+    const { queues } = metadata.state;
+    return (wanted.topic === undefined ? queues.byId : queues.of(wanted.topic)).values()
+      .filter(({ name }) => (wanted.queue ?? name) === name).toArray()
       .sort((a, b) => a.topic === b.topic ? compare(a.name, b.name) : compare(a.topic, b.topic));
   }
 

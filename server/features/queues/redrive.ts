@@ -51,6 +51,8 @@ interface Sources {
   readonly copies: readonly FoundDeadLetter[];
   /** The offset of the first dead letter that wasn't examined, if there is one. */
   readonly end: number | undefined;
+  /** Whether that one would exceed {@link REDRIVEN_MAX}. */
+  readonly isBlocked: boolean;
 }
 
 /** The state of a redrive of all dead letters. */
@@ -63,6 +65,13 @@ interface Progress {
    * at its end.
    */
   readonly cursors: Map<string, number>;
+}
+
+function blockedError(deadLetterOffset: number): RejectedError {
+  return new RejectedError(
+    `dead letter ${deadLetterOffset} can't be redriven, because its message was deleted, and it holds up ` +
+      "the later ones: discard it, or redrive with --discard-deleted (discardDeleted=true)",
+  );
 }
 
 /**
@@ -108,8 +117,14 @@ export class Redrive {
     } catch (error) {
       if (progress.redriven + (discardsDeleted ? progress.deleted : 0) === 0) throw error;
     }
-    const { deleted, redriven } = progress;
+    const { cursors, deleted, redriven } = progress;
     const pending = pendingCountOf(stored.deadLetterRanges);
+    // Each call would spend its time on the same dead letters.
+    const stuck = stored.deadLetterRanges.find(({ topic }) =>
+      (cursors.get(topic) ?? Infinity) < Infinity
+    );
+    const isLate = this.#partition.deps.clock.nowMs() >= this.#deadlineMs;
+    if (stuck !== undefined && isLate && redriven === 0) throw blockedError(stuck.from);
     return { redriven, deleted, remaining: Math.max(0, pending - (discardsDeleted ? 0 : deleted)) };
   }
 
@@ -218,7 +233,13 @@ export class Redrive {
       from: Math.max(range.from, cursor ?? 0),
     });
     const { first } = this.#partition.readableRange();
-    const sources = await this.#prepare(reads, { deadLetters, first });
+    const room = progress.discardsDeleted ? Infinity : REDRIVEN_MAX - range.redriven.length;
+    const sources = await this.#prepare(reads, {
+      deadLetters,
+      first,
+      room,
+      hasKept: cursor !== undefined,
+    });
     if (sources === null) return false;
     // Retry if a concurrent redrive, a new dead letter or a deletion has changed the state.
     if (stored.deadLetterRanges !== all || this.#partition.readableRange().first > first) {
@@ -252,11 +273,8 @@ export class Redrive {
     else if (isAtEnd) progress.deleted += count;
     const isDone = isAtEnd && keptFrom === null;
     this.#replace(range, isDone ? null : { ...range, from: keptFrom ?? at, count, redriven });
-    if (!isBlocked) return isAtEnd || (at === (sources.end ?? end) && at < stable);
-    throw new RejectedError(
-      `dead letter ${keptFrom} can't be redriven, because its message was deleted, and it holds up ` +
-        "the later ones: discard it, or redrive with --discard-deleted (discardDeleted=true)",
-    );
+    if (keptFrom !== null && (isBlocked || sources.isBlocked)) throw blockedError(keptFrom);
+    return isAtEnd || (at === (sources.end ?? end) && at < stable);
   }
 
   async #redriveOne(
@@ -350,29 +368,40 @@ export class Redrive {
   /**
    * Finds out which dead letters have lost their original messages, and appends their copies.
    * `first` is the log start offset. Returns `null` if the caller's storage quota is exhausted.
+   *
+   * ⛔ After a dead letter that stays pending (`hasKept`), it stops at `room` deliverable ones. The
+   * state couldn't record more, and an appended copy must count as redriven.
    */
   async #prepare(
     reads: DeadLetterReads,
-    { deadLetters, first }: { deadLetters: readonly FoundDeadLetter[]; first: number },
+    { deadLetters, first, hasKept = false, room = Infinity }: {
+      deadLetters: readonly FoundDeadLetter[];
+      first: number;
+      hasKept?: boolean;
+      room?: number;
+    },
   ): Promise<Sources | null> {
-    const { deps, name } = this.#partition;
+    const { deps, name, topic } = this.#partition;
     // Compaction may have removed any message, and only a read shows that.
     const mayHaveGaps = (deps.routes.partitionNow(name)?.compaction.generation ?? 0) > 0;
     const gone: FoundDeadLetter[] = [];
     let end: number | undefined;
     for (const [index, deadLetter] of deadLetters.entries()) {
       const { deadLetterOffset, offset } = deadLetter;
-      if (offset < first) gone.push(deadLetter);
-      if (offset < first || !mayHaveGaps || offset >= this.#state.stored.next) continue;
-      const read = index > 0 && reads.isFull ? null : await reads.read(name, [offset]);
-      if (read === null || read.end === offset) {
-        end = deadLetterOffset;
-        break;
+      let isGone = offset < first;
+      if (!isGone && mayHaveGaps && offset < this.#state.stored.next) {
+        const read = index > 0 && reads.isFull ? null : await reads.read(name, [offset]);
+        if (read === null || read.end === offset) end = deadLetterOffset;
+        isGone = read?.messages.length === 0;
       }
-      if (read.messages.length === 0) gone.push(deadLetter);
+      const isKept = isGone && (!deadLetter.copy || isCompacted(topic));
+      if (end === undefined && hasKept && !isKept && --room < 0) end = deadLetterOffset;
+      if (end !== undefined) break;
+      hasKept ||= isKept;
+      if (isGone) gone.push(deadLetter);
     }
     const copies = await this.#appendCopies(gone);
-    return copies && { copies, end, gone };
+    return copies && { copies, end, gone, isBlocked: room < 0 };
   }
 
   /**

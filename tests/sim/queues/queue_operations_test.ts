@@ -30,10 +30,10 @@ async function setUp(...args: Parameters<typeof setUpQueues>) {
     redriveMessages: (deadLetterOffset: number) =>
       send("POST", `/dead-letters/${deadLetterOffset}/redrive`),
     /** Dead-letters the first messages of the topic. */
-    kill: async (count: number) => {
+    kill: async (count: number, first = 0) => {
       await put(count);
       assert.equal((await take("a", count)).length, count);
-      assert.ok(await say("a", "reject", 0, count));
+      assert.ok(await say("a", "reject", first, first + count));
       await wait(5000);
     },
     failOver: async () => {
@@ -243,5 +243,53 @@ Deno.test("An operator's release redelivers a job on its last attempt", async ()
   assert.deepEqual(await take("a", 1), [0]);
   assert.ok(await say("a", "accept", 0));
   assert.equal((await report()).deadLetters, 0);
+  finish();
+});
+
+Deno.test("A purge or seek with a preview refuses to drop more than that showed", async () => {
+  const { delay, finish, kill, put, report, say, send, take } = await setUp("previews");
+  await kill(5);
+  await put(1);
+  const offsets = [{ partition: 0, offset: 6 }];
+  await send("POST", "/redrive");
+  assert.equal((await send("POST", "/purge", { offsets, limit: 1 })).status, 409);
+  assert.equal((await send("POST", "/purge", { offsets: [...offsets, ...offsets] })).status, 400);
+  assert.equal(
+    (await send("POST", "/seek", { offsets: [{ ...offsets[0], from: 5 }] })).status,
+    412,
+  );
+  assert.deepEqual((await send("POST", "/purge", { offsets, limit: 6 })).json, { purged: 6 });
+
+  await delay(...upTo(600).map((index) => 30_000 + index)); // enough for a delay list
+  await put(2);
+  assert.deepEqual(await take("a", 1), [606]);
+  assert.ok(await say("a", "accept", 606));
+  const purgeTo = (offset: number) =>
+    send("POST", "/purge", { offsets: [{ partition: 0, offset }] });
+  assert.equal((await purgeTo(10)).status, 409);
+  assert.deepEqual((await purgeTo(606)).json, { purged: 600 });
+  assert.equal((await report()).available, 1);
+  const passed = { offsets: [{ partition: 0, from: 6, offset: 606 }] };
+  assert.equal((await send("POST", "/seek", passed)).status, 412);
+  finish();
+});
+
+Deno.test("A redrive appends no copy that it can't record", async () => {
+  const { call, finish, kill, report, send } = await setUp("blocked copies");
+  const copy = (value: string) =>
+    call(({ queues }) =>
+      queues.configure("q", { "errors.deadletterqueue.copy.record.enable": value })
+    );
+  await copy("false");
+  await kill(1);
+  await copy("true");
+  for (let first = 1; first < 2 * REDRIVEN_MAX; first += 50) await kill(50, first);
+  await call((broker) => broker.deleteRecords("t", 2 * REDRIVEN_MAX + 1));
+  const statuses = [];
+  for (const _ of upTo(5)) statuses.push((await send("POST", "/redrive")).status);
+  assert.deepEqual([statuses.at(-1), (await report()).available], [409, REDRIVEN_MAX]);
+  for (const _ of upTo(5)) await send("POST", "/redrive?discardDeleted=true");
+  const { available, deadLetters } = await report();
+  assert.deepEqual([available, deadLetters], [2 * REDRIVEN_MAX, 0]);
   finish();
 });

@@ -135,12 +135,19 @@ export function route<Spec extends RouteSpec>(
     responses: { [status]: response, ...PROBLEMS },
   };
   const jsonSchema = (body as Partial<JsonContent<z.ZodType>>)?.content?.[JSON_TYPE]?.schema;
+  const isUnconditional = method !== "GET" && !input.headers?.shape["if-match"];
+  const isOnlyJson = Object.keys(body?.content ?? {}).length === 1;
   const respond = async (context: Context<AppEnv>, deps: HttpDeps): Promise<Response> => {
     const call = new ValidatedCall(context, { deps, input });
-    if (jsonSchema) call.json = await readJson(context, { jsonSchema, isRequired: !!json });
-    const seen = target && (call.headers as { "if-match"?: string })["if-match"];
-    if (seen !== undefined && seen !== await target!.versionOf(call.broker, call.params)) {
-      throw changedError(target!.name);
+    if (jsonSchema) {
+      call.json = await readJson(context, { jsonSchema, isOnlyJson, isRequired: !!json });
+    }
+    const seen = (call.headers as { "if-match"?: string } | undefined)?.["if-match"];
+    if (target && seen !== undefined) {
+      const current = await target.versionOf(call.broker, call.params);
+      if (current === null || (seen !== "*" && seen !== current)) throw changedError(target.name);
+    } else if (isUnconditional && context.req.header("if-match") !== undefined) {
+      throw invalidRequest("this route can't check If-Match: send the request without it");
     }
     const result = await handle(call as RouteCall as RouteCall & InputOf<Spec>);
     if (result instanceof Response) return result;
@@ -240,7 +247,11 @@ export function queryOf(request: HonoRequest, schema?: z.ZodObject): unknown {
 /** Returns `undefined` for an allowed body of another type. @throws {HttpError} */
 async function readJson(
   { env, req: request }: Context<AppEnv>,
-  { isRequired, jsonSchema }: { isRequired: boolean; jsonSchema: z.ZodType },
+  { isOnlyJson, isRequired, jsonSchema }: {
+    isOnlyJson: boolean;
+    isRequired: boolean;
+    jsonSchema: z.ZodType;
+  },
 ): Promise<unknown> {
   const type = mediaTypeOf(request.header("content-type"));
   if (hasJsonBody(request)) {
@@ -257,8 +268,9 @@ async function readJson(
       ? await validateInSlices(jsonSchema, json, scheduler)
       : validate(jsonSchema, json);
   }
-  if (!isRequired) return undefined;
-  if (type === "" && (await request.arrayBuffer()).byteLength === 0) {
+  // The body of a message is parsed by its route.
+  if (!isRequired && !isOnlyJson) return undefined;
+  if ((type === "" || !isRequired) && (await request.arrayBuffer()).byteLength === 0) {
     return validate(jsonSchema, {});
   }
   throw new HttpError(415, "invalidRequest", `expected Content-Type: ${JSON_TYPE}`);

@@ -118,6 +118,16 @@ export function listOf<Item extends z.ZodType>(item: Item): z.ZodPreprocess<z.Zo
 export const PartitionOffset = only({ partition: count.max(PARTITION_MAX), offset: count })
   .openapi("TrimOffset");
 
+/** A list of offsets that names no partition twice. */
+export function offsetList<Item extends z.ZodType<{ partition: number }>>(
+  item: Item,
+): z.ZodPreprocess<z.ZodArray<Item>> {
+  return listOf(item).refine(
+    (all) => new Set(all.map(({ partition }) => partition)).size === all.length,
+    "a partition occurs twice: keep one",
+  );
+}
+
 export const TopicName: z.ZodString = z.string().regex(
   /^[A-Za-z0-9._-]{1,255}$/,
   "a topic name must have 1 to 255 letters, digits, dots, dashes or underscores",

@@ -1,7 +1,7 @@
 /**
  * Lets a request apply only to what its sender has seen. A response gives an object's `version`. A
  * request that has it in `If-Match` is refused if the object has changed since. Each route with a
- * `version` function in its specification works this way.
+ * `target` works this way, and the other changes refuse the header.
  *
  * @module
  */

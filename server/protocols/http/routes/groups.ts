@@ -21,7 +21,7 @@ import { timeText } from "../common/message_json.ts";
 import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
 import {
   count,
-  listOf,
+  offsetList,
   only,
   page,
   PageQuery,
@@ -146,7 +146,7 @@ export const GroupReset = z.union([
       "A positive number counts from the next message, past transaction markers. " +
       "Of several partitions, only those with a committed offset move",
   ),
-  only({ topic: TopicName, dryRun: reset.dryRun, offsets: listOf(PartitionOffset) })
+  only({ topic: TopicName, dryRun: reset.dryRun, offsets: offsetList(PartitionOffset) })
     .describe("Reset to these offsets, such as those of a dry run"),
 ]).openapi("GroupReset");
 export type GroupReset = z.input<typeof GroupReset>;

@@ -9,12 +9,13 @@ import { z } from "@hono/zod-openapi";
 import type { SeekTarget } from "../../../features/queues/mod.ts";
 import { timeText } from "../common/message_json.ts";
 import { HttpError } from "../common/problems.ts";
+import { changedError } from "../common/versions.ts";
 import { DeadLetterLimit, QUEUE, QueueParams, requireDeadLetterLimit } from "./queues.ts";
 import { contentOf, jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import {
   count,
   integer,
-  listOf,
+  offsetList,
   only,
   PARTITION_MAX,
   PartitionOffset,
@@ -29,9 +30,20 @@ export const QueuePurge = z.object({
 export type QueuePurge = z.infer<typeof QueuePurge>;
 
 const QueuePurgeEnds = only({
-  offsets: listOf(PartitionOffset).optional()
+  offsets: offsetList(PartitionOffset).optional()
     .describe("Purge only the jobs before these offsets, such as each partition's `endOffset`"),
-}).openapi("QueuePurgeEnds");
+  limit: count.optional().describe(
+    "With `offsets`: if there are more such jobs, purge none and return 409",
+  ),
+}).refine(({ limit, offsets }) => limit === undefined || offsets, "limit needs offsets").openapi(
+  "QueuePurgeEnds",
+);
+
+const SeekOffset = PartitionOffset.extend({
+  from: count.optional().describe(
+    "The dry run's `from`. If the seek would now skip more, or replay instead of skip, it returns 412",
+  ),
+}).openapi("SeekOffset");
 
 /** The number of discarded dead letters. */
 export const QueueDiscard = z.object({ discarded: count }).openapi("QueueDiscard");
@@ -50,7 +62,7 @@ export const QueueSeek = z.union([
     time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
   }).describe("Seek to the first message at or after this time"),
   only({ ...seekOptions, to: z.enum(["earliest", "latest"]) }),
-  only({ dryRun: seekOptions.dryRun, offsets: listOf(PartitionOffset) })
+  only({ dryRun: seekOptions.dryRun, offsets: offsetList(SeekOffset) })
     .describe("Seek to these offsets, such as those of a dry run"),
 ]).openapi("QueueSeek");
 export type QueueSeek = z.infer<typeof QueueSeek>;
@@ -124,8 +136,8 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     body: contentOf(QueuePurgeEnds),
     response: jsonOf(QueuePurge, "The purge is durable"),
   }, async ({ broker, json, params }) => {
-    const { offsets } = (json ?? {}) as z.output<typeof QueuePurgeEnds>;
-    return { purged: await broker.queues.purge(params, offsets && { offsets }) };
+    const { limit, offsets } = (json ?? {}) as z.output<typeof QueuePurgeEnds>;
+    return { purged: await broker.queues.purge(params, offsets && { limit, offsets }) };
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/seek", {
@@ -141,6 +153,14 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     const { dryRun: isDryRun = false } = json;
     const partition = "offsets" in json ? null : json.partition ?? null;
     const target = { to: targetOf(json), partition, isDryRun };
+    if ("offsets" in json) {
+      const current = await broker.queues.seek(params, { ...target, isDryRun: true });
+      const isAsShown = ({ from, to }: QueueChanges["changes"][number], index: number) => {
+        const shown = json.offsets[index]!.from ?? from;
+        return from >= Math.min(shown, to) && (from <= to || shown > to);
+      };
+      if (!current.every(isAsShown)) throw changedError("the queue's position");
+    }
     return { changes: await broker.queues.seek(params, target) };
   }),
 

@@ -453,7 +453,7 @@ async function pendingJobs(
     ...job,
     dueTime: timeText(dueMs ?? -1),
     timestamp: timeText(timestampMs),
-    version: versionOf(queue, job.state, job.attempts),
+    version: versionOf(queue, job.state, job.attempts, job.worker),
   }));
 }
 

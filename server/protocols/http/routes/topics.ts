@@ -263,6 +263,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
     id: "deleteTopic",
     summary: "Delete a topic",
     params: TopicPath,
+    target: TOPIC,
     query: TopicIdQuery,
     response: noContent("The topic and its messages were deleted"),
   }, async ({ broker, params, query }) => {

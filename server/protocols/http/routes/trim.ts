@@ -23,6 +23,7 @@ import {
   PartitionOffset,
   TopicPath,
 } from "../common/schemas.ts";
+import { TOPIC } from "./topics.ts";
 import { unfinishedWarnings } from "../common/unfinished.ts";
 
 const PARTITION_LIMIT = { concurrency: 64 };
@@ -72,6 +73,7 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
   description: "Offsets, settings, groups and queues remain. If the request fails, some " +
     "partitions may already be trimmed.",
   params: TopicPath,
+  target: TOPIC,
   json: TopicTrim,
   response: jsonOf(TrimChanges, "The old and new log start offsets"),
 }, async ({ access, broker, json, params: { topic }, session }) => {

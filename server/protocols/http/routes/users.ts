@@ -179,7 +179,7 @@ function userOf({ credentials, hasOldPassword, name, quota, acls, version }: Use
     hasOldPassword,
     quota,
     acls: acls.map(aclJson),
-    version: versionOf(version, acls),
+    version: versionOf(version, acls, quota),
   };
 }
 
