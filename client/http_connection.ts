@@ -128,12 +128,12 @@ export class HttpConnection {
   }
 
   /** Reads more data into the buffer. Returns false at the end of the stream. */
-  async #receive(): Promise<boolean> {
-    const count = await this.#connection.read(this.#buffer);
+  async #receive(buffer: Buffer = this.#buffer): Promise<boolean> {
+    const count = await this.#connection.read(buffer);
     // A timeout also ends the stream. Don't mistake that for the end of a close-delimited body.
     if (!this.#isOpen) throw new Error("The connection is closed.");
     if (count === null) return false;
-    this.#unread = this.#buffer.subarray(0, count);
+    this.#unread = buffer.subarray(0, count);
     this.#progressMs = this.#clock.nowMs();
     return true;
   }
@@ -201,16 +201,17 @@ export class HttpConnection {
     }
     const bytes = new Uint8Array(length);
     for (let at = 0; at < length;) {
-      if (this.#unread.length === 0) await this.#receiveOrThrow();
+      const rest = length - at >= READ_BYTES ? Buffer.from(bytes.buffer, at) : undefined;
+      if (this.#unread.length === 0) await this.#receiveOrThrow(rest);
       const chunk = this.#consume(length - at);
-      bytes.set(chunk, at);
+      if (chunk.buffer !== bytes.buffer) bytes.set(chunk, at);
       at += chunk.length;
     }
     return bytes;
   }
 
-  async #receiveOrThrow(): Promise<void> {
-    if (!await this.#receive()) throw new Error("The response is incomplete.");
+  async #receiveOrThrow(buffer?: Buffer): Promise<void> {
+    if (!await this.#receive(buffer)) throw new Error("The response is incomplete.");
   }
 
   #consume(lengthMax: number): Uint8Array {

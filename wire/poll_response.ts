@@ -41,15 +41,15 @@ export interface PollResponse {
   readonly slow: number | null;
 }
 
-/** Encodes a response body. */
-export function encodePollResponse(response: PollResponse): Uint8Array {
+/** Returns the parts of a response body. */
+export function encodePollResponse(response: PollResponse): Uint8Array[] {
   const partitions = response.partitions.map(({ bytes, nextOffset, partition }) => (
     { partition, nextOffset, lengthBytes: bytes.length }
   ));
   const index = new TextEncoder().encode(JSON.stringify({ ...response, partitions }));
   const length = new Uint8Array(LENGTH_BYTES);
   putInt32(length, 0, index.length);
-  return concatBytes([length, index, ...response.partitions.map(({ bytes }) => bytes)]);
+  return [concatBytes([length, index]), ...response.partitions.map(({ bytes }) => bytes)];
 }
 
 /** Decodes a response body. The batches are views of it. @throws if it is malformed. */

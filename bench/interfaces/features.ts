@@ -34,7 +34,7 @@ const batchesOf = ({ values }: Job) => chunksOf(values, Math.ceil(BATCH_BYTES / 
 function into(work: (job: Job) => Promise<unknown>): Way {
   return async (job) => {
     await job.client.createTopic(job.topic);
-    return () => work(job).then(() => () => shell(`${kcatOut(job)} | wc -l`));
+    return () => work(job).then(() => () => shell(`${kcatOut(job)} -f "\\n" | wc -l`));
   };
 }
 

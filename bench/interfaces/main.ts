@@ -47,7 +47,7 @@ const folder = await Deno.makeTempDir();
 outer.defer(() => Deno.remove(folder, { recursive: true }));
 const registry = outer.use(new TestRegistry());
 // A trace of the garbage collector would mix with the output of the schema sandbox.
-const environment = { WALRUS_SCHEMA_REGISTRY: registry.url, DENO_V8_FLAGS: "" };
+const environment = { WALRUS_SCHEMA_REGISTRY: registry.url, DENO_V8_FLAGS: "--no-trace-gc" };
 const server = await walrus({ environment }).start({
   folder: await Deno.makeTempDir({ dir: folder }),
   tools: (await findTools(new Set())).tools,

@@ -96,7 +96,7 @@ function httpResponse(request: string, respondToOne: typeof respond): Uint8Array
   if (/^POST \S+\/poll/.test(request)) {
     const partitions = [{ partition: 0, nextOffset: 1, bytes: producedBatch({ values: [HARM] }) }];
     const response = { partitionCount: 1, partitions, trimmed: [], unavailable: [], slow: null };
-    return concatBytes([encode(head), encodePollResponse(response)]);
+    return concatBytes([encode(head), ...encodePollResponse(response)]);
   }
   return concatBytes([
     encode(head),

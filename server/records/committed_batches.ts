@@ -24,7 +24,10 @@ export interface BatchReadOptions {
   readonly decompression: DecompressionBudget;
 }
 
-/** Batches in a newly allocated buffer. */
+/** A new buffer of this size costs more in page faults than its read did. */
+const IN_PLACE_BYTES_MIN = 512 * 1024;
+
+/** Batches in a new buffer, or, from {@link IN_PLACE_BYTES_MIN} on, in that of the fetch. */
 export interface CommittedBatches {
   readonly bytes: Uint8Array;
   /** The offset after the last batch that was returned or skipped. */
@@ -60,7 +63,17 @@ export async function committedBatchesOf(
     batches.push(batch);
     lengthBytes += batch.length;
   }
-  return { bytes: concatBytes(batches), nextOffset: Math.max(offset, baseOffset) };
+  const nextOffset = Math.max(offset, baseOffset);
+  const isInPlace = lengthBytes >= IN_PLACE_BYTES_MIN &&
+    batches.every(({ buffer }) => buffer === bytes.buffer);
+  if (!isInPlace) return { bytes: concatBytes(batches), nextOffset };
+  let end = batches[0]!.byteOffset - bytes.byteOffset + batches[0]!.length;
+  for (const { byteOffset, length } of batches.slice(1)) {
+    const start = byteOffset - bytes.byteOffset;
+    bytes.copyWithin(end, start, start + length);
+    end += length;
+  }
+  return { bytes: bytes.subarray(end - lengthBytes, end), nextOffset };
 }
 
 function decompress(batch: Uint8Array, { crc32c, decompression }: BatchReadOptions): Uint8Array {

@@ -166,7 +166,11 @@ export class HttpServer implements SessionServer {
     }
     // All other bodies are already in memory, so Content-Length is known.
     const bytes = response instanceof BufferedResponse ? response.content : await response.bytes();
-    const chunks = largeValues.isEmpty ? [bytes] : await largeValues.expand(bytes);
+    const chunks = Array.isArray(bytes)
+      ? bytes
+      : largeValues.isEmpty
+      ? [bytes]
+      : await largeValues.expand(bytes);
     const lengthBytes = chunks.reduce((sum, { length }) => sum + length, 0);
     const reservation = session.memoryGate.respond(lengthBytes);
     if (reservation !== null) guard.detach(closed.then(reservation.release));

@@ -124,7 +124,8 @@ export class BufferedResponse {
   readonly headers: HeaderFields;
 
   constructor(
-    readonly content: Uint8Array,
+    /** A list has the parts of a binary body. */
+    readonly content: Uint8Array | Uint8Array[],
     { headers, status = 200 }: { headers: Record<string, string>; status?: number },
   ) {
     this.status = status;

@@ -94,7 +94,7 @@ type InputOf<Spec extends RouteSpec> = {
 /** A handler returns the value of a JSON response, bytes, or a `Response` with a stream. */
 type ResultOf<Spec> = Spec extends JsonContent<infer Schema> ? z.output<Schema> | Uint8Array
   : Spec extends { status: 204 } ? unknown
-  : Uint8Array | Response;
+  : Uint8Array | Response | BufferedResponse;
 
 /** Registers a route in the application. `tag` is its section in the OpenAPI document. */
 export type Route = (app: App, options: { deps: HttpDeps; tag: string }) => void;
@@ -151,6 +151,7 @@ export function route<Spec extends RouteSpec>(
     }
     const result = await handle(call as RouteCall as RouteCall & InputOf<Spec>);
     if (result instanceof Response) return result;
+    if (result instanceof BufferedResponse) return result.asResponse();
     const headers = call.responseHeaders;
     const isBytes = result instanceof Uint8Array;
     if (status !== 204) headers["content-type"] ??= isBytes ? BYTES_TYPE : JSON_TYPE;

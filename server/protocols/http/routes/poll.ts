@@ -13,6 +13,9 @@ import {
   type PolledBatches,
   type PollResponse,
 } from "../../../../wire/mod.ts";
+import { concatBytes } from "../../../../world/bytes.ts";
+import { BufferedResponse } from "../common/exchange.ts";
+import { BYTES_TYPE } from "../common/request_body.ts";
 import { type Clock, sleep, untilAborted } from "../../../../world/mod.ts";
 import { errorCodeOf, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
@@ -33,6 +36,8 @@ const UNAVAILABLE_WAIT_MS_MAX = 1000;
  * Minimum interval between two waits of a poll. Each metadata change of a partition ends the wait.
  */
 const PAUSE_MS = 10;
+/** Each part of a large response is one write, so more parts than this are joined. */
+const PARTS_MAX = 8;
 
 /**
  * A list of integers. One check covers all items, because a tail sends the list again after each
@@ -94,7 +99,9 @@ export const POLL_ROUTE: Route = route("POST /v1/topics/{topic}/poll", {
     mayGrow: true,
     trafficClass: REQUEST_CLASSES.consumer,
   });
-  return encodePollResponse(await new Poll(call, { ...json, ...params, ...query }).run());
+  const parts = encodePollResponse(await new Poll(call, { ...json, ...params, ...query }).run());
+  const headers = { "content-type": BYTES_TYPE };
+  return new BufferedResponse(parts.length > PARTS_MAX ? concatBytes(parts) : parts, { headers });
 });
 
 /**
@@ -242,6 +249,7 @@ class Poll {
       maxBytes: limitBytes - this.#lengthBytes,
       topicId: this.#topicId,
       isAbandoned: () => this.#isComplete,
+      request: this.#call.context.req.raw,
     });
     if (this.#isComplete) return;
     this.#found.set(partition, { partition, nextOffset, bytes });
