@@ -267,11 +267,11 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     },
   },
   "encode with a schema": {
-    counts: { small: 10_000, large: 50 },
+    counts: { small: 4000, large: 15 },
     ways: { CLI: into((job) => shell(encode(job))) },
   },
   "decode with a schema": {
-    counts: { small: 10_000, large: 50 },
+    counts: { small: 4000, large: 15 },
     ways: { CLI: lines(tail, encode), HTTP: outOf((job) => pages(job, "decode=true"), encode) },
   },
   backup: { counts: BULK, ways: { "produce and wait": backUp } },

@@ -54,7 +54,7 @@ export function valuesOf(seed: string, shape: Shape, count: number): string[] {
   const words = Array.from({ length: 5000 }, () => random.nextU32().toString(36));
   const text = Array.from({ length: 10 * SHAPES.large }, () => words[random.below(5000)]).join(" ");
   return Array.from({ length: count }, (_, id) => {
-    const start = random.below(text.length / 2);
+    const start = random.below(text.length - 7 * SHAPES.large);
     const note = text.slice(start, start + 7 * SHAPES[shape]);
     return JSON.stringify({ id, city: ["Zürich", "東京", "Oslo"][random.below(3)], note });
   });
