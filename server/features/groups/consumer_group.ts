@@ -316,7 +316,7 @@ export class ConsumerGroup implements Group {
     }
     const member = epoch === JOIN_EPOCH ? this.#join(request) : this.#members.mustFind(request);
     const hasReconnected = member.epoch !== JOIN_EPOCH && connection !== member.connection &&
-      (connection?.negotiatedMs ?? -Infinity) <= member.heardMs;
+      (request.negotiatedMs ?? -Infinity) <= member.heardMs;
     member.connection = connection;
     member.heardMs = nowMs;
     // A forwarded join may arrive again much later. It must not revoke what the member has received

@@ -258,7 +258,7 @@ Deno.test("ConsumerGroup doesn't disturb a stable group at a failover", () => {
   const before = structuredClone(scene.clients);
   scene.moveOn();
   for (const who of before.keys()) {
-    assert.notEqual(typeof scene.beat(who, { connection: { negotiatedMs: -Infinity } }), "string");
+    assert.notEqual(typeof scene.beat(who, { connection: Symbol() }), "string");
     assert.deepEqual(scene.clients, before);
   }
 });
@@ -290,8 +290,8 @@ Deno.test("ConsumerGroup repeats the assignment in its response to a full heartb
 
 Deno.test("ConsumerGroup accepts a confirmation only on the connection of the last heartbeat", () => {
   const scene = new Scene();
-  const old = { connection: { negotiatedMs: -Infinity } };
-  const current = { connection: { negotiatedMs: -Infinity } };
+  const old = { connection: Symbol() };
+  const current = { connection: Symbol() };
   scene.beat("a", current);
   scene.beat("b");
   assert.equal(scene.beat("a", { ...old, owned: [] }), "possiblyDelayed");
@@ -306,7 +306,7 @@ Deno.test("ConsumerGroup accepts a confirmation only on the connection of the la
 
 Deno.test("ConsumerGroup reconciles a member that opens a connection for each heartbeat", () => {
   const scene = new Scene();
-  const opened = () => ({ connection: { negotiatedMs: ++scene.nowMs } });
+  const opened = () => ({ connection: Symbol(), negotiatedMs: ++scene.nowMs });
   const early = opened();
   for (const who of ["a", "b", "a"]) scene.beat(who, opened());
   assert.equal(scene.beat("a", early), "possiblyDelayed");
@@ -317,7 +317,7 @@ Deno.test("ConsumerGroup reconciles a member that opens a connection for each he
 Deno.test("ConsumerGroup doesn't make a member list its partitions after a quiet reconnect", () => {
   const scene = new Scene();
   for (const who of ["a", "b"]) scene.beat(who);
-  const quiet = { connection: { negotiatedMs: -Infinity }, owned: null };
+  const quiet = { connection: Symbol(), owned: null };
   const { heartbeatMs, partitions } = scene.beat("a", quiet) as HeartbeatResult;
   assert.deepEqual({ heartbeatMs, partitions }, { heartbeatMs: 500, partitions: null });
   scene.beat("a", quiet);
@@ -334,10 +334,10 @@ Deno.test("ConsumerGroup keeps a stable member whose heartbeat was delayed acros
   scene.settle();
   scene.moveOn();
   assert.equal(
-    scene.beat("a", { epoch, connection: { negotiatedMs: -Infinity } }),
+    scene.beat("a", { epoch, connection: Symbol() }),
     "possiblyDelayed",
   );
-  const current = { connection: { negotiatedMs: -Infinity } };
+  const current = { connection: Symbol() };
   for (let waitedMs = 0; waitedMs <= 2 * SESSION_MS; waitedMs += REBALANCE_MS) {
     for (const who of ["a", "b"]) assert.notEqual(scene.beat(who, current), "unknownMember");
     scene.nowMs += REBALANCE_MS;
@@ -348,12 +348,12 @@ Deno.test("ConsumerGroup keeps a stable member whose heartbeat was delayed acros
 Deno.test("ConsumerGroup doesn't take a static member's delayed join for a revocation", () => {
   const scene = new Scene();
   const join = { instanceId: "i", epoch: JOIN_EPOCH, owned: [], topics: ["logs"] };
-  scene.beat("a", { ...join, connection: { negotiatedMs: -Infinity } });
+  scene.beat("a", { ...join, connection: Symbol() });
   scene.beat("b");
   const late = {
     ...join,
     rebalanceTimeoutMs: REBALANCE_MS,
-    connection: { negotiatedMs: -Infinity },
+    connection: Symbol(),
   };
   assert.equal(scene.beat("a", late), "possiblyDelayed");
   scene.beat("b");
@@ -382,7 +382,7 @@ Deno.test("ConsumerGroup removes a member whose heartbeats never share a connect
   const scene = new Scene();
   for (const who of ["a", "b"]) scene.beat(who);
   for (let waitedMs = 0; waitedMs < SESSION_MS + REBALANCE_MS; waitedMs += 1000) {
-    assert.equal(scene.beat("a", { connection: { negotiatedMs: -Infinity } }), "possiblyDelayed");
+    assert.equal(scene.beat("a", { connection: Symbol() }), "possiblyDelayed");
     scene.beat("b");
     scene.nowMs += 1000;
     scene.group.tick(scene.nowMs);

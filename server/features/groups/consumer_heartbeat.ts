@@ -40,7 +40,12 @@ export interface ConsumerHeartbeat extends MemberIdentity {
    */
   readonly isHttp?: boolean;
   /** The Kafka connection of a ConsumerGroupHeartbeat request. */
-  readonly connection?: HeartbeatConnection | undefined;
+  readonly connection?: symbol | undefined;
+  /**
+   * When the node answered that connection's ApiVersions, on the monotonic clock. A client waits
+   * for that response, so it has sent each heartbeat on the connection later.
+   */
+  readonly negotiatedMs?: number;
   /** Whether a member that uses HTTP declines the shorter session. */
   readonly hasLongSession?: boolean;
   /** Set if the request is a translated JoinGroup. */
@@ -89,13 +94,4 @@ export function validateHeartbeat(request: ConsumerHeartbeat): void {
   if (assignor === null || ASSIGNORS.some((name) => name === assignor)) return;
   const text = `unsupported assignor ${assignor}: expected one of ${ASSIGNORS.join(", ")}`;
   throw new GroupError("unsupportedAssignor", text);
-}
-
-/** Identifies a Kafka connection. */
-export interface HeartbeatConnection {
-  /**
-   * When the node answered its ApiVersions, on the monotonic clock, or -Infinity. A client waits
-   * for that response, so it has sent each heartbeat on the connection later.
-   */
-  negotiatedMs: number;
 }

@@ -135,7 +135,7 @@ export interface Forwarding {
   commitAsMember(request: MemberCommit, commits: readonly OffsetCommit[]): Promise<void>;
   heartbeat(
     group: string,
-    request: Omit<ConsumerHeartbeat, "connection">,
+    request: ConsumerHeartbeat,
     caller: string,
   ): Promise<HeartbeatResult>;
 }

@@ -137,7 +137,7 @@ export class GroupCalls implements Forwarding {
 
   async heartbeat(
     group: string,
-    request: Omit<ConsumerHeartbeat, "connection">,
+    request: ConsumerHeartbeat,
     caller: string,
   ): Promise<HeartbeatResult> {
     await this.#deps.ensureOffsetsTopic();

@@ -199,7 +199,7 @@ export class KafkaSession implements Session {
       supportsVectoredWrites: () => client.connection.direct?.sendParts !== undefined,
       may: (...args) => this.#client.access.may(...args),
       appends: () => this.#orderedAppends(),
-      connection: { negotiatedMs: -Infinity },
+      connection: { id: Symbol("connection"), negotiatedMs: -Infinity },
       names: new PartitionNames(),
       redirects: this.#redirects,
       fetchSession: () => this.#fetchSession ??= new FetchSessionSlot(client),

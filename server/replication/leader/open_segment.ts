@@ -80,8 +80,7 @@ export class OpenSegment {
     this.#context = context;
     this.#partition = partition;
     this.#info = opened.info;
-    this.partitionCount =
-      context.metadata.state.partitions.get(partition)?.topic.partitions.length ?? 0;
+    this.partitionCount = opened.partitionCount;
     this.#firstMessageMs = opened.firstMessageMs;
     this.#emit = emitterOf(context.events, this.#target);
     this.#streams = new ReplicaStreams(opened.log.endPosition);
@@ -113,6 +112,7 @@ export class OpenSegment {
     // with another log.
     const info = openSegmentOf(partition);
     const inherited = partition.cursor;
+    const partitionCount = partition.topic.partitions.length;
     const transactions = inheritedTransactions(partition);
     assert(
       info.leaderNodeEpoch === context.nodeEpoch,
@@ -130,6 +130,7 @@ export class OpenSegment {
       : decodeControl(record.payload, transactions);
     return new OpenSegment(context, partition.name, {
       info,
+      partitionCount,
       log,
       bytesMax: segmentBytesOf(partition.topic, context.limits.bytes),
       timestampMsMax: await largestTimestampOf(log),
@@ -520,6 +521,7 @@ export function wallTimestampMs(clock: Clock): number {
 }
 
 interface OpenedReplica {
+  readonly partitionCount: number;
   info: SegmentInfo;
   log: Log;
   /** Size at which the segment is sealed, in bytes. */

@@ -186,6 +186,7 @@ export const BATCH_ROUTES: readonly Route[] = [
           offset,
           partition,
           request: context.req.raw,
+          guard: client.guard,
           topicId,
         });
         // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of
@@ -265,9 +266,10 @@ export async function readBatches(
     isAbandoned?: () => boolean;
     /** The result is valid until this request has ended. */
     request: Pick<Request, "signal">;
+    guard: RouteCall["session"]["client"]["guard"];
   },
 ): Promise<CommittedBatches & { topicId: string }> {
-  const { crc32c, decompression, isAbandoned, maxBytes, partition, request } = options;
+  const { crc32c, decompression, guard, isAbandoned, maxBytes, partition, request } = options;
   for (let { offset, topicId } = options, reads = 1;; reads++) {
     const spec = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, topicId };
     const found = await decompression.readInTurn(() => {
@@ -288,8 +290,8 @@ export async function readBatches(
         throw error;
       });
     const release = () => found.release?.();
-    if (batches.bytes.buffer !== found.bytes.buffer || request.signal.aborted) release();
-    else request.signal.addEventListener("abort", release);
+    if (batches.bytes.buffer !== found.bytes.buffer) release();
+    else guard.detach(untilAborted([request.signal]).then(release));
     const shouldStop = batches.nextOffset === offset || reads === EMPTY_READS_MAX;
     if (shouldStop || batches.bytes.length > 0) return { ...batches, topicId };
     offset = batches.nextOffset;

@@ -250,6 +250,7 @@ class Poll {
       topicId: this.#topicId,
       isAbandoned: () => this.#isComplete,
       request: this.#call.context.req.raw,
+      guard: this.#call.session.client.guard,
     });
     if (this.#isComplete) return;
     this.#found.set(partition, { partition, nextOffset, bytes });

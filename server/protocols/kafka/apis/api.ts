@@ -69,8 +69,8 @@ export interface Call {
   readonly version: number;
   /** The listener that accepted the connection. It selects the advertised addresses. */
   readonly listener: number;
-  /** See `HeartbeatConnection`. */
-  readonly connection: { negotiatedMs: number };
+  /** Identifies the connection. `negotiatedMs` is the time of its first ApiVersions. */
+  readonly connection: { readonly id: symbol; negotiatedMs: number };
   /** The client id and the client's host. */
   readonly client: { readonly id: string; readonly host: string };
   readonly clock: Clock;
