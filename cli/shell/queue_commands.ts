@@ -317,7 +317,7 @@ function redriveCommand(deps: ShellDeps): Command {
     name: "redrive",
     summary: "Make dead-lettered messages available again.",
     note: "This queue redelivers them, and their delivery count is reset. If the topic no\n" +
-      "longer has a message, its copy is appended, which all consumers receive.",
+      "longer has a message, its copy is appended, which groups receive too.",
     examples: ["queues redrive mails senders", "queues redrive mails senders 17"],
   }).argument("<topic>").argument("<queue>")
     .argument("[id]", "redrive only this dead letter (see dead-letters)", deadLetterOffset)

@@ -266,7 +266,7 @@ test("walrus cli topics delete prompts for confirmation on a terminal", async ()
     for (const [keys, code] of [["\r", 1], ["\x04", 1], ["y\r", 0]] as const) {
       ok(await isThere());
       const terminal = new Terminal("topics delete t", environment);
-      await terminal.shows("Delete t with 1,200 messages? [y/N] ");
+      await terminal.shows("Delete t with 1,200 messages, and all that arrive until then? [y/N] ");
       await terminal.type(keys);
       strictEqual(await terminal.exitCode(), code);
     }

@@ -312,7 +312,7 @@ function deleteCommand(deps: ShellDeps): Command {
         name: topic,
         target: { to: "latest", deletesTopic: true },
       });
-      const question = `Delete ${topic} with ${count}?`;
+      const question = `Delete ${topic} with ${count}, and all that arrive until then?`;
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       // Pass the topic id, so that a re-created topic with the same name isn't deleted.
       await client.http(`DELETE /v1/topics/${topic}?id=${id}`);

@@ -22,7 +22,7 @@ import { count, counted, Dialog, linkTo, Notice, RequestDialog, useShown } from 
 const REFRESH_MS = 10_000;
 
 const COPY_NOTE =
-  "If the topic no longer has a message, its copy is appended, and all consumers of the topic receive that.";
+  "If the topic no longer has a message, its copy is appended, which consumer groups receive too.";
 
 const UNDELIVERABLE = "can't be delivered, because their messages were deleted.";
 

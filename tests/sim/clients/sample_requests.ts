@@ -106,6 +106,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   "POST /v1/groups/{group}/reset": { topic: "busy", to: "earliest" },
   "POST /v1/transactions": { messages: [{ topic: "busy", key: "k", value: "v" }] },
   [`PUT ${QUEUE_PATH}`]: { settings: {} },
+  [`POST ${QUEUE_PATH}/purge`]: { offsets: [{ partition: 0, offset: 0 }] },
   [`POST ${QUEUE_PATH}/seek`]: { to: "earliest" },
   [`POST ${QUEUE_PATH}/accept`]: RECEIPTS,
   [`POST ${QUEUE_PATH}/release`]: RECEIPTS,

@@ -7,7 +7,6 @@
 
 import { z } from "@hono/zod-openapi";
 import { untilAborted } from "../../../../world/mod.ts";
-import type { Broker } from "../../../broker/mod.ts";
 import { READ_BYTES_MAX, UnavailableError } from "../../../common/mod.ts";
 import {
   batchesIn,
@@ -138,79 +137,64 @@ export const BATCH_ROUTES: readonly Route[] = [
     return { results: await Promise.all(results) };
   }),
 
-  route(
-    "GET /v1/topics/{topic}/batches",
-    {
-      id: "fetchBatches",
-      summary: "Fetch record batches",
-      isUnstable: true,
-      description: "Returns committed messages as decompressed Kafka record batches (format v2). " +
-        "The first batch may start before `offset` and may exceed `maxBytes`.",
-      params: TopicPath,
-      query: z.object({
-        partition: integer(0, PARTITION_MAX).optional().describe(
-          "Required if the topic has more than one partition",
-        ),
-        offset: integer(0, Number.MAX_SAFE_INTEGER),
-        maxBytes: integer(1, READ_BYTES_MAX).default(READ_BYTES_MAX),
-        waitMs: integer(0, WAIT_MS_MAX).default(0).describe("Maximum time to wait for a message"),
-        topicId: z.string().max(36).optional().describe(
-          "Expected topic id. A mismatch returns 410",
-        ),
+  route("GET /v1/topics/{topic}/batches", {
+    id: "fetchBatches",
+    summary: "Fetch record batches",
+    isUnstable: true,
+    description: "Returns committed messages as decompressed Kafka record batches (format v2). " +
+      "The first batch may start before `offset` and may exceed `maxBytes`.",
+    params: TopicPath,
+    query: z.object({
+      partition: integer(0, PARTITION_MAX).optional().describe(
+        "Required if the topic has more than one partition",
+      ),
+      offset: integer(0, Number.MAX_SAFE_INTEGER),
+      maxBytes: integer(1, READ_BYTES_MAX).default(READ_BYTES_MAX),
+      waitMs: integer(0, WAIT_MS_MAX).default(0).describe("Maximum time to wait for a message"),
+      topicId: z.string().max(36).optional().describe("Expected topic id. A mismatch returns 410"),
+    }),
+    response: {
+      status: 200,
+      description: "The record batches. Empty if there are no new messages",
+      content: BINARY_CONTENT,
+      headers: z.object({
+        "walrus-next-offset": count.describe("`offset` of the next fetch"),
+        "walrus-topic-id": z.string(),
+        "walrus-partition-count": count,
       }),
-      response: {
-        status: 200,
-        description: "The record batches. Empty if there are no new messages",
-        content: BINARY_CONTENT,
-        headers: z.object({
-          "walrus-next-offset": count.describe("`offset` of the next fetch"),
-          "walrus-topic-id": z.string(),
-          "walrus-partition-count": count,
-        }),
-      },
     },
-    async (
-      { broker, context, params: { topic }, deps, query, responseHeaders, session, stopSignals },
-    ) => {
-      const { client } = session;
-      const { budgets, clock } = client;
-      const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
-      const { offset, waitMs } = query;
-      let { topicId = null } = query;
-      const { responses } = session.memoryGate;
-      const poll = async () => {
-        const maxBytes = responses.reserve(query.maxBytes);
-        const found = await readBatches(broker, {
-          ...deps,
-          maxBytes,
-          offset,
-          partition,
-          request: context.req.raw,
-          guard: client.guard,
-          topicId,
-        });
-        // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of
-        // the same name.
-        ({ topicId } = found);
-        const isSatisfied = found.nextOffset > offset;
-        return { ...found, isSatisfied, hasData: false, targets: [{ partition, offset }] };
-      };
-      const { bytes, nextOffset } = await longPoll(poll, {
-        clock,
-        memory: session.memoryGate,
-        waitMs,
-        startWait: (targets, leftMs) => broker.waitForData(targets, leftMs),
-        wait: (dataWait) => untilAborted(stopSignals, dataWait.done).then(() => dataWait.cancel()),
-        shouldStop: () => stopSignals.some(({ aborted }) => aborted),
-      });
-      Object.assign(responseHeaders, {
-        "walrus-next-offset": `${nextOffset}`,
-        "walrus-topic-id": topicId!,
-        "walrus-partition-count": `${budgets.partitionCount(topic)}`,
-      });
-      return bytes;
-    },
-  ),
+  }, async (call) => {
+    const { broker, params: { topic }, deps, query, responseHeaders, session, stopSignals } = call;
+    const { client } = session;
+    const { budgets, clock } = client;
+    const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
+    const { offset, waitMs } = query;
+    let { topicId = null } = query;
+    const { responses } = session.memoryGate;
+    const poll = async () => {
+      const maxBytes = responses.reserve(query.maxBytes);
+      const found = await readBatches(call, { ...deps, maxBytes, offset, partition, topicId });
+      // ⛔ Pin the topic id, so that after a wait the offset doesn't apply to a recreated topic of
+      // the same name.
+      ({ topicId } = found);
+      const isSatisfied = found.nextOffset > offset;
+      return { ...found, isSatisfied, hasData: false, targets: [{ partition, offset }] };
+    };
+    const { bytes, nextOffset } = await longPoll(poll, {
+      clock,
+      memory: session.memoryGate,
+      waitMs,
+      startWait: (targets, leftMs) => broker.waitForData(targets, leftMs),
+      wait: (dataWait) => untilAborted(stopSignals, dataWait.done).then(() => dataWait.cancel()),
+      shouldStop: () => stopSignals.some(({ aborted }) => aborted),
+    });
+    Object.assign(responseHeaders, {
+      "walrus-next-offset": `${nextOffset}`,
+      "walrus-topic-id": topicId!,
+      "walrus-partition-count": `${budgets.partitionCount(topic)}`,
+    });
+    return bytes;
+  }),
 ];
 
 /**
@@ -256,20 +240,17 @@ function checkHeaders(
 
 /**
  * Reads until it finds a committed batch or reaches the end of the partition. Throws as
- * `Broker.fetch` does.
+ * `Broker.fetch` does. The bytes are valid until the request has ended.
  */
 export async function readBatches(
-  broker: Broker,
+  { broker, context, session }: RouteCall,
   options: BatchReadOptions & {
     partition: string;
     topicId: string | null;
     isAbandoned?: () => boolean;
-    /** The result is valid until this request has ended. */
-    request: Pick<Request, "signal">;
-    guard: RouteCall["session"]["client"]["guard"];
   },
 ): Promise<CommittedBatches & { topicId: string }> {
-  const { crc32c, decompression, guard, isAbandoned, maxBytes, partition, request } = options;
+  const { crc32c, decompression, isAbandoned, maxBytes, partition } = options;
   for (let { offset, topicId } = options, reads = 1;; reads++) {
     const spec = { offset, count: Number.MAX_SAFE_INTEGER, maxBytes, topicId };
     const found = await decompression.readInTurn(() => {
@@ -291,7 +272,7 @@ export async function readBatches(
       });
     const release = () => found.release?.();
     if (batches.bytes.buffer !== found.bytes.buffer) release();
-    else guard.detach(untilAborted([request.signal]).then(release));
+    else session.client.guard.detach(untilAborted([context.req.raw.signal]).then(release));
     const shouldStop = batches.nextOffset === offset || reads === EMPTY_READS_MAX;
     if (shouldStop || batches.bytes.length > 0) return { ...batches, topicId };
     offset = batches.nextOffset;

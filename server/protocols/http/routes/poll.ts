@@ -234,14 +234,14 @@ class Poll {
   }
 
   async #read(partition: number, offset: number): Promise<void> {
-    const { broker, deps: { crc32c, decompression } } = this.#call;
+    const { crc32c, decompression } = this.#call.deps;
     if (this.#unavailable.has(partition)) {
       if (offset >= (await this.#localOffsets(partition)).lastStableOffset!) return;
     }
     if (this.#isComplete) return;
     const limitBytes = this.#memory.responses.reserve(this.#options.maxBytes);
     if (this.#lengthBytes >= limitBytes) return this.#complete();
-    const { bytes, nextOffset } = await readBatches(broker, {
+    const { bytes, nextOffset } = await readBatches(this.#call, {
       crc32c,
       decompression,
       partition: partitionName(this.#options.topic, partition),
@@ -249,8 +249,6 @@ class Poll {
       maxBytes: limitBytes - this.#lengthBytes,
       topicId: this.#topicId,
       isAbandoned: () => this.#isComplete,
-      request: this.#call.context.req.raw,
-      guard: this.#call.session.client.guard,
     });
     if (this.#isComplete) return;
     this.#found.set(partition, { partition, nextOffset, bytes });
