@@ -88,7 +88,12 @@ async function checkSynced(backend: Record<string, string>, load: Load, folder: 
   const left = new Set([...withMessages].flatMap((file) => endsIn(files.contentOf(file))));
   const isDurable = (end: string, at: number) => durable.get(end)! <= at && left.has(end);
   const early = [...acknowledged]
-    .filter(([id, at]) => !isDurable(`${id} `, at) || !isDurable(`${id};`, at));
+    .filter(([id, at]) => !isDurable(`${id} `, at) || !isDurable(`${id};`, at))
+    .map(([id, at]) => ({
+      id,
+      at,
+      ends: [`${id} `, `${id};`].map((end) => [durable.get(end), left.has(end)]).join(),
+    }));
   assert.deepEqual(early.slice(0, 3), [], `${early.length} of ${acknowledged.size} messages`);
 }
 

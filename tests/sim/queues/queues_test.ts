@@ -400,8 +400,9 @@ Deno.test("A message that compaction removes counts as acknowledged, regardless 
   await wait(1000);
   // The old value in its dead letter must not overwrite the new value.
   await call((broker) => broker.deleteRecords("t", 8)).catch(() => {});
-  await call(({ queues }) => queues.redriveMessages(QUEUE));
+  assert.equal((await call(({ queues }) => queues.redriveMessages(QUEUE))).deleted, 2);
   assert.deepEqual(await take("c"), []);
+  await call(({ queues }) => queues.redriveMessages(QUEUE, { discardsDeleted: true }));
   const { deadLetters, deadLettersPending, lostTotal, partitions, available } = await report();
   assert.deepEqual([available, deadLettersPending, deadLetters, lostTotal, partitions[0]!.end], [
     0,
