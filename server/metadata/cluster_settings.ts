@@ -73,7 +73,7 @@ export const CLUSTER_SETTINGS = defineSettings("cluster", {
     type: integer(1, 2 ** 31 - 1),
     default: 2 ** 31 - 1,
     description: "Time to retain the committed offsets of a group without members, in minutes. " +
-      "By default, they expire only if group_bytes is nearly full, and never within a week.",
+      "By default, they expire after a week only if their messages were deleted, or group_bytes is nearly full.",
     safest: largerLimit,
     kafka: { default: "10080" },
   },

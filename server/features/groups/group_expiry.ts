@@ -3,10 +3,10 @@
  * when both its commit and the departure of the group's last member are older than
  * `offsets.retention.minutes`.
  *
- * By default, that time has no limit. Abandoned groups would then fill their user's memory quota,
- * until new groups are rejected. So while a quota is *crowded*, its longest-idle groups expire, if
- * they have been idle for a week. Each scan takes those within a tenth of the age of the oldest one
- * that the scan before has found.
+ * By default, that time is a week for an offset whose message was deleted, and else has no limit.
+ * Abandoned groups would then fill their user's memory quota, until new groups are rejected. So
+ * while a quota is *crowded*, its longest-idle groups expire, if they have been idle for a week.
+ * Each scan takes those within a tenth of the age of the oldest one that the scan before has found.
  *
  * @module
  */
@@ -23,13 +23,13 @@ import {
 } from "./offsets/mod.ts";
 import { earliestWallMs } from "../../replication/mod.ts";
 import { assertContained } from "../contract/mod.ts";
-import { CLUSTER_SETTINGS, hasTopicEpoch } from "../../metadata/mod.ts";
+import { CLUSTER_SETTINGS, hasTopicEpoch, logStartOffsetOf } from "../../metadata/mod.ts";
 
 /** Time for which an empty group without offsets stays visible, in milliseconds. */
 const EMPTY_GROUP_MS = 60_000;
 const UNLIMITED_MS = 60_000 * CLUSTER_SETTINGS.offsetsRetentionMinutes.default;
-/** Minimum idle time of a group that expires in a crowded quota. It is Kafka's default. */
-const CROWDED_RETENTION_MS_MIN = 7 * 86_400_000;
+/** Minimum idle time of a group that expires by default. It is Kafka's default. */
+const IDLE_MS_MIN = 7 * 86_400_000;
 /** The used fraction of a crowded quota. The alert fires at 0.8. */
 const CROWDED_FRACTION = 0.7;
 /** Maximum number of groups that one log line names. */
@@ -79,7 +79,7 @@ export class GroupExpiry {
       retentionMs === UNLIMITED_MS && usedFraction(owner) >= CROWDED_FRACTION;
     const expiredOf = (group: StoredGroup) => {
       const limitMs = isCrowded(group)
-        ? Math.max(CROWDED_RETENTION_MS_MIN, 0.9 * (this.#oldestMs.get(group.owner) ?? Infinity))
+        ? Math.max(IDLE_MS_MIN, 0.9 * (this.#oldestMs.get(group.owner) ?? Infinity))
         : retentionMs;
       return this.#expiredOf(group, { wallMs, retentionMs: limitMs });
     };
@@ -157,6 +157,13 @@ export class GroupExpiry {
       !hasTopicEpoch(routes.partitionNow(name), topicEpoch);
   }
 
+  /** Whether the default retention applies, and the group could no longer resume at the offset. */
+  #isOutOfRange({ offset, partition: { name } }: StoredOffset): boolean {
+    const partition = this.#deps.routes.partitionNow(name);
+    return this.#deps.retentionMs() === UNLIMITED_MS && partition !== undefined &&
+      offset >= 0 && offset < logStartOffsetOf(partition);
+  }
+
   #expiredOf(
     group: StoredGroup,
     { retentionMs, wallMs }: { retentionMs: number; wallMs: number },
@@ -167,6 +174,7 @@ export class GroupExpiry {
       if (isGroupState(record.partition)) {
         return ageMs > (records.size === 1 ? EMPTY_GROUP_MS : retentionMs);
       }
+      if (ageMs > IDLE_MS_MIN && this.#isOutOfRange(record)) return true;
       // ⛔ A topic that is only missing from local metadata may be new.
       return ageMs > retentionMs || this.#isDeleted(record.partition);
     });
