@@ -7,7 +7,7 @@ import { ROOT } from "../../packaging/tools.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { blocksIn, Project } from "./project.ts";
 
-const PROGRAMS = "node npm npx git bash sh env mkdir chmod tar gzip";
+const PROGRAMS = "node npm npx git bash sh env mkdir chmod tar gzip basename sed uname";
 const SERVE = "serve --dev --client-port 0";
 const READY = /Ready in .* clients=(\S+)/;
 const APP = `
