@@ -25,7 +25,7 @@ const BACKOFF = new Backoff({ minMs: 1000, maxMs: 10_000 });
 /** Timeout of a polled request. It limits how long a node that hangs can look healthy. */
 export const POLL_TIMEOUT_MS = 15_000;
 
-/** Why the page has old data, and from when. */
+/** The error of a failed refresh, and the time of the last successful one. */
 export interface Staleness {
   readonly error: RequestError;
   readonly updatedAt: Date;

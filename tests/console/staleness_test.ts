@@ -1,5 +1,5 @@
 /**
- * Checks that the web console never presents old data as current, or shows it to another user.
+ * Checks that the web console never presents stale data as current, or shows it to another user.
  */
 
 import assert from "node:assert/strict";

@@ -255,3 +255,13 @@ Deno.test("A lookup fails if a key's old partition is written after its new one"
   assert.deepEqual(await lookUpAll(), ["conflict", "stale"]);
   finish();
 });
+
+Deno.test("A growth seals a compacted topic's open segment, however small it is", async () => {
+  const { administer, clock, finish, machines, post } = await setUp("sealed at growth");
+  await post({ key: "a", value: "1" });
+  await administer((broker) => broker.addPartitions("t", 2));
+  await clock.runFor(100);
+  const { partitions } = machines[0]!.node!.inspect().metadata.topics.get("t")!;
+  assert.deepEqual(partitions[0]!.segments.map(({ count }) => count), [1, null]);
+  finish();
+});

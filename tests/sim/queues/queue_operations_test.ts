@@ -293,3 +293,22 @@ Deno.test("A redrive appends no copy that it can't record", async () => {
   assert.deepEqual([available, deadLetters], [2 * REDRIVEN_MAX, 0]);
   finish();
 });
+
+Deno.test("A deletion is refused if its condition is outdated, or would be ignored", async () => {
+  const cluster = await setUp("conditions");
+  await cluster.put(3);
+  await cluster.send("PUT", "", { settings: {} });
+  assert.equal((await cluster.report()).available, 3);
+  const statusOf = async (line: string, body: unknown, headers: Record<string, string>) =>
+    (await cluster.clock.settle(sendHttp(cluster, { line, body, headers }))).status;
+  const outdated = { "if-match": "outdated" };
+  const scope = { offsets: [{ partition: 0, offset: 1 }] };
+  assert.deepEqual([
+    await statusOf("DELETE /v1/topics/t", undefined, outdated),
+    await statusOf("POST /v1/topics/t/trim", { to: "latest" }, outdated),
+    await statusOf("POST /v1/groups/g/offsets", { topic: "t", ...scope }, outdated),
+    await statusOf("POST /v1/topics/t/queues/q/purge", scope, { "content-type": "text/plain" }),
+  ], [412, 412, 400, 415]);
+  assert.equal((await cluster.report()).available, 3);
+  cluster.finish();
+});

@@ -63,7 +63,7 @@ export class TimeSpans {
     const bytes = this.#spans.reduce((sum, span) => sum + span.bytes, 0);
     this.#spanBytesMax = Math.max(this.#spanBytesMax, 4 * bytes / SPANS_MAX);
     this.#merge();
-    // Only spans with gaps between them remain so many.
+    // Spans with gaps between them can't be merged, so evict the first one.
     if (this.#spans.length > SPANS_MAX) this.#spans.shift();
   }
 
