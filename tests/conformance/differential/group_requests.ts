@@ -171,8 +171,16 @@ function consumerMember(n: number): Arbitrary<RequestStep> {
       instanceId,
       ...fields,
     }, {
-      learn(known, { assignment, errorCode, memberEpoch }) {
+      learn(known, { assignment, errorCode, memberEpoch }, { topicPartitions }) {
         if (errorCode !== 0) return;
+        if (instanceId !== null) {
+          // A member owns a partition until it reports an assignment without it.
+          const hasBoth = (topics: Body) => topics?.[0]?.partitions.length === 2;
+          const keepsBoth = known.get("static has both") &&
+            (memberEpoch === -2 || topicPartitions === null || hasBoth(topicPartitions));
+          known.set("static has both", keepsBoth || hasBoth(assignment?.topicPartitions));
+          known.set("stopped while revoking", memberEpoch === -2 && keepsBoth);
+        }
         known.set("follows leave", known.get("is leave")).set("is leave", memberEpoch === -1);
         if (memberEpoch > 0) known.set(`epoch ${n}`, memberEpoch);
         if (assignment !== null) known.set(`assignment ${n}`, assignment.topicPartitions);

@@ -329,7 +329,7 @@ export const INTENDED: readonly Intended[] = [
     matches: either(
       like(
         /ConsumerGroupHeartbeat (assignment: null, \{error:NONE,assigned:1\}|assigned: 0, 1)/,
-        after(/"instanceId":"static","memberEpoch":-2/),
+        ({ known, request }) => known.get("stopped while revoking") && request.instanceId === null,
       ),
       // A classic member must rejoin to receive the partition.
       inMixedGroup(

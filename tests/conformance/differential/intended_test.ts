@@ -45,3 +45,20 @@ Deno.test("An epoch that Kafka rejects ends a sequence only if it aborts a trans
   assert.equal(diverges("InitProducerId", false), false);
   assert.equal(diverges("EndTxn", true), false);
 });
+
+Deno.test("A stopped static member excuses only another member's early partition", () => {
+  const { matches } = INTENDED.find(({ request }) => request.includes("before it has revoked"))!;
+  const early: Difference = {
+    ...NAMED,
+    api: "ConsumerGroupHeartbeat",
+    field: "assigned",
+    kafka: 0,
+    walrus: 1,
+    request: { instanceId: null },
+    history: 'ConsumerGroupHeartbeat {"instanceId":"static","memberEpoch":-2}\n',
+    known: new Map([["stopped while revoking", true]]),
+  };
+  assert.ok(matches!(early));
+  assert.ok(!matches!({ ...early, known: new Map() }));
+  assert.ok(!matches!({ ...early, request: { instanceId: "static" } }));
+});

@@ -141,7 +141,9 @@ export class IoTrace {
     }
     if (sync === undefined || result < 0) return;
     const { linked, ...rest } = sync;
-    const writes = [...sync.writes];
+    // A later sync may have completed first. Its writes must not be applied again, over newer ones.
+    const unsynced = new Set(this.#unsynced.get(sync.file));
+    const writes = sync.writes.filter((write) => unsynced.has(write));
     if (linked !== null) {
       const write = this.#written({ ...linked, way: "linked" });
       done.writes.push(write);
