@@ -10,6 +10,7 @@ import { concatBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
 import { RequestTimeoutError, ServerError } from "./errors.ts";
 import { errorOfProblem, type HttpTransport, isRetriable, type Problem } from "./http_transport.ts";
+import type { KafkaSender } from "./kafka_sender.ts";
 import { RecordWriter } from "../wire/record_writer.ts";
 
 /** Maximum number of requests in flight per queue. Each needs a connection. */
@@ -25,6 +26,8 @@ const SPARE_WRITERS_MAX = 16;
 /** Dependencies of a {@link BatchSender}. See `ClientOptions`. */
 export interface BatchSenderDeps {
   readonly transport: Pick<HttpTransport, "send">;
+  /** Default: all batches take HTTP. */
+  readonly kafka?: KafkaSender | undefined;
   readonly clock: Clock;
   readonly timeoutMs: number;
 }
@@ -39,6 +42,8 @@ export interface BatchAttempt {
    */
   readonly leader: number | null;
   readonly bytes: Uint8Array;
+  /** Whether it may take the `KafkaSender`. */
+  readonly isSmall: boolean;
 }
 
 type PendingBatch = BatchAttempt & Omit<PromiseWithResolvers<number>, "promise"> & {
@@ -82,7 +87,17 @@ export class BatchSender {
   }
 
   /** Resolves to the batch's base offset. Throws as `HttpTransport.send` does. */
-  send(attempt: BatchAttempt): Promise<number> {
+  async send(attempt: BatchAttempt): Promise<number> {
+    const kafka = attempt.isSmall ? this.#deps.kafka : undefined;
+    const stored = kafka?.accepts(attempt.bytes) ? await kafka.send(attempt.bytes, attempt) : null;
+    if (stored !== null) return stored;
+    const isAlone = this.#queues.size === 0;
+    const offset = await this.#enqueue(attempt);
+    if (isAlone) kafka?.onStored();
+    return offset;
+  }
+
+  #enqueue(attempt: BatchAttempt): Promise<number> {
     const key = `${attempt.topic} ${attempt.leader}`;
     const queuedMs = this.#deps.clock.nowMs();
     const queue = this.#queues.get(key) ?? { key, waiting: [], inFlight: 0 };

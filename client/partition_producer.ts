@@ -24,7 +24,7 @@ import { isRetriable } from "./http_transport.ts";
 import type { NewRecord } from "./message_types.ts";
 import { MessageCursor } from "./record_batch.ts";
 import { retry, type RetryOptions } from "./retry.ts";
-import { type BatchProducer, SEQUENCE_MODULUS } from "../wire/batch_header.ts";
+import { type BatchProducer, ORDERED_BYTES_MIN, SEQUENCE_MODULUS } from "../wire/batch_header.ts";
 import { fieldsOf, RecordWriter } from "../wire/record_writer.ts";
 
 /** A batch is full at this size, unless a single addition is larger. */
@@ -156,6 +156,11 @@ export class PartitionProducer {
   /** The size of the last batch that was sent, as an estimate for the next. */
   #expectedBytes = 0;
   #mayOverlap = false;
+  /**
+   * After a large batch, HTTP tracks the sequence numbers. If a later one took Kafka's protocol,
+   * the node would make its successor wait for it.
+   */
+  #hasOnlySmall = true;
   #isSending = false;
   /** With `stopsAtFailure`: the error for all further records. */
   #stopped: Error | null = null;
@@ -251,7 +256,9 @@ export class PartitionProducer {
     const startMs = this.#clock.nowMs();
     try {
       const leader = isRetry ? null : this.leader;
-      const offset = await sender.send({ topic, partition, bytes, leader });
+      this.#hasOnlySmall &&= bytes.length < ORDERED_BYTES_MIN;
+      const isSmall = this.#hasOnlySmall && !isRetry;
+      const offset = await sender.send({ topic, partition, bytes, leader, isSmall });
       this.#mayOverlap = this.#clock.nowMs() - startMs < OVERLAP_MS_MAX;
       return offset;
     } catch (error) {

@@ -201,6 +201,7 @@ export class Producer {
   /** Resolves when all pending calls have completed. Call it only once. */
   async close(): Promise<void> {
     if (this.#calls > 0) await new Promise<void>((resolve) => this.#onIdle = resolve);
+    this.#deps.kafka?.close();
   }
 
   #becomeIdle(): void {

@@ -70,6 +70,11 @@ export interface BatchProducer {
   readonly isControl?: boolean;
 }
 
+/**
+ * Over HTTP, a node restores the order of a producer's batches once one has this size. Producers
+ * overlap only full batches.
+ */
+export const ORDERED_BYTES_MIN: number = 32 * 1024;
 /** The number of distinct sequence numbers. They wrap to 0 after 2^31 − 1. */
 export const SEQUENCE_MODULUS: number = 2 ** 31;
 

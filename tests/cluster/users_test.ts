@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { findFreePorts, LocalNode } from "../../tools/local/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
-import type { AclBinding, TopicPage } from "../../server/protocols/http/api.ts";
+import type { AclBinding, ClientList, TopicPage } from "../../server/protocols/http/api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { READY_TIMEOUT_MS, stepsOf, STOP_TIMEOUT_MS, until, withCluster } from "./mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
@@ -209,4 +209,24 @@ Deno.test("Users and ACLs apply on all nodes, including open connections", async
       assert.equal(await tryAt(first, login, (client) => client.put("logs", "again")), "done");
     });
   });
+});
+
+Deno.test("Awaited sends log in to Kafka's protocol, and end with the user's password", async () => {
+  await withCluster({}, async ({ clientPorts: [port], nodes: [node] }) => {
+    const connect = (login: object) =>
+      WalrusClient.connect(`127.0.0.1:${port}`, { ...LONG_TIMEOUT, ...login });
+    await using owner = await connect({ password: readOwnerToken(node!.options.dataDir) });
+    await owner.createTopic("logs");
+    await usersBy(owner).setPassword("billing", "Zürich");
+    await usersBy(owner).grant("billing", USE);
+    await using billing = await connect({ user: "billing", password: "Zürich" });
+    await until("a send has taken Kafka's protocol", async () => {
+      for (let i = 0; i < 20; i++) await billing.produce("logs", "x");
+      const { clients } = await owner.http<ClientList>("GET /v1/clients?topic=logs");
+      return clients.some(({ protocol, user }) => protocol === "kafka" && user === "billing");
+    });
+    await usersBy(owner).setPassword("billing", "other");
+    const isRefused = () => billing.produce("logs", "x").then(() => false, () => true);
+    await until("it is logged out", isRefused);
+  }, { nodes: 1 });
 });

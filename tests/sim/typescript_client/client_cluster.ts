@@ -11,6 +11,9 @@ import { type DirectedCluster, startedCluster } from "../directed_cluster.ts";
 import "../clients/http_client.ts";
 import { CLIENT_PORT } from "../machine.ts";
 
+/** Stands for a Produce request of Kafka's protocol among the request lines. */
+export const KAFKA_PRODUCE = "Produce";
+
 /** See {@link clientCluster}. */
 export interface ClientCluster extends DirectedCluster {
   readonly client: WalrusClient;
@@ -52,8 +55,9 @@ export async function clientCluster(
         remote: connection.remote,
         close: () => connection.close(),
         write: (bytes) => {
-          const line = /^(\w+ \/v1\S+) HTTP/.exec(new TextDecoder().decode(bytes.subarray(0, 300)))
-            ?.[1];
+          const head = new TextDecoder().decode(bytes.subarray(0, 300));
+          const isKafka = head.startsWith("\0") && bytes[5] === 0 && bytes[7] === 3;
+          const line = isKafka ? KAFKA_PRODUCE : /^(\w+ \/v1\S+) HTTP/.exec(head)?.[1];
           if (line !== undefined) isLost = requests.push(line) > 0 && faults.isLost(line);
           return connection.write(bytes);
         },

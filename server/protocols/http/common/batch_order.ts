@@ -9,6 +9,7 @@
  * @module
  */
 
+import { ORDERED_BYTES_MIN } from "../../../../wire/batch_header.ts";
 import type { Clock } from "../../../../world/mod.ts";
 import { BoundedMap } from "../../../common/mod.ts";
 import type { OrderedAppends } from "../../../partitions/mod.ts";
@@ -16,8 +17,6 @@ import { type BatchHeader, SEQUENCE_MODULUS } from "../../../records/mod.ts";
 
 /** Maximum wait for a predecessor, which may have gone to another node, in milliseconds. */
 const WAIT_MS_MAX = 200;
-/** Producers overlap only full batches, so smaller ones aren't tracked. */
-const TRACKED_BYTES_MIN = 32 * 1024;
 /** Maximum number of tracked pairs of a producer and a partition. */
 const STREAMS_MAX = 1024;
 
@@ -57,7 +56,7 @@ export class BatchOrder {
     const { baseSequence, codec, lengthBytes, producerEpoch, producerId, recordCount } = header;
     const key = `${producerId} ${producerEpoch} ${partition} ${user}`;
     const isTracked = producerId >= 0n &&
-      (lengthBytes >= TRACKED_BYTES_MIN || codec !== "none" || this.#streams.has(key));
+      (lengthBytes >= ORDERED_BYTES_MIN || codec !== "none" || this.#streams.has(key));
     if (!isTracked) return await appends.append(partition, batch);
     const stream = this.#streams.get(key) ??
       { nextSequence: baseSequence, waiting: new Map(), appends: null, inFlight: 0 };
