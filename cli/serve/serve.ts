@@ -14,7 +14,11 @@ import {
   Passwords,
   startNode,
 } from "../../server/mod.ts";
-import { type Identity, readIdentity } from "../../server/cluster/membership/identity.ts";
+import {
+  type Identity,
+  needsCluster,
+  readIdentity,
+} from "../../server/cluster/membership/identity.ts";
 import { openDisk } from "../../storage/disk/mod.ts";
 import type { BackgroundJob } from "../../server/common/mod.ts";
 import { DiskError, formatAddress, isLoopback, type Logger } from "../../world/mod.ts";
@@ -218,6 +222,7 @@ async function serveFrom(
         const { restoreBackup } = await import("./bootstrap.ts");
         const deps = { disk, hasCluster, logger, objectStore, worker };
         await restoreBackup({ ...plan, bootstrap }, deps);
+        if (plan.needsLogin) requireLogin(plan, await readIdentity(disk));
       },
     }),
     volume: () => volumeOf(dataDir),
@@ -253,7 +258,10 @@ async function serveFrom(
     // UP4. Refuse the directory of a newer release before its owner token is replaced.
     const identity = await readIdentity(disk);
     const nodeId = chooseNodeId(plan, identity);
-    if (plan.needsLogin) requireLogin(plan, identity);
+    // A backup may have users, so a node that must restore one is checked after the restore.
+    const mustRestore = world.beforeBootstrap && membersOf(plan.config).length === 0 &&
+      await needsCluster(disk);
+    if (plan.needsLogin && !mustRestore) requireLogin(plan, identity);
     plan = { ...plan, config: { ...plan.config, nodeId } };
     logger.log("info", `Walrus ${VERSION}`, { node: nodeId, dataDir: resolve(dataDir) });
     if (traceDirectory !== null) world.segmentEvents = openTraceFile(traceDirectory, nodeId);

@@ -191,3 +191,24 @@ Deno.test("In the image, a node without a login listens on all addresses only if
     assert.match(await start(`--cluster-password-file=${folder}/password`), DENIED);
     assert.match(await start("--remove-cluster-password"), /it has no login/);
   }));
+
+Deno.test("In the image, the users of a backup that is restored at startup count as a login", () =>
+  inFolder(async (folder) => {
+    Deno.mkdirSync(`${folder}/bucket`);
+    Deno.writeTextFileSync(`${folder}/password`, "a long password\n");
+    const bucket = new DirectoryStore(`${folder}/bucket`);
+    const backup = `--bucket=${bucket.url}`;
+    await using node = await serve(`${folder}/original`, [backup]);
+    const restoreAfter = async (to: string, ...words: string[]) => {
+      await node.cli(...words);
+      const changedMs = Date.now();
+      await node.cli("put", "salaries", "ada 100");
+      await until("the backup has the change", async () => await newestMs(bucket) > changedMs);
+      const { clusterId } = (await listBackups(bucket))[0]!;
+      const flags = [backup, `--bootstrap=restore=${clusterId}`];
+      return await strangerOf(`${folder}/${to}`, flags, { WALRUS_IMAGE_VOLUME: folder });
+    };
+    assert.match(await restoreAfter("open", "topics", "create", "salaries"), /it has no login/);
+    const password = `--new-password-file=${folder}/password`;
+    assert.match(await restoreAfter("closed", "users", "add", "carol", password), DENIED);
+  }));
