@@ -60,31 +60,42 @@ export function routeConsume(
 }
 
 /**
- * Serves a `GET` from the first of `partitions` that has messages. A leader may report "empty" only
- * if it is sure that it hasn't been replaced. So the first pass accepts unconfirmed answers, and
- * one check then confirms them all. Only if that fails does a second pass confirm each partition
- * separately.
+ * Serves a `GET` from the first of `partitions` that has messages, in a circle from `start`. A
+ * leader may report "empty" only if it is sure that it hasn't been replaced. So the first pass
+ * accepts unconfirmed answers, and one check then confirms them all. Only if that fails does a
+ * second pass confirm each partition separately.
+ *
+ * @returns The messages, and the index of their partition.
  */
 export async function routeConsumeAny(
   routes: Routes,
   partitions: readonly string[],
-  { confirmLeadership, count }: { confirmLeadership: () => LeadershipCheck; count: number },
-): Promise<ConsumedEntries> {
-  const openSegments = () =>
-    partitions.map((name) => routes.partitionNow(name)).map((info) => info && openSegmentOf(info));
-  const before = openSegments();
+  { confirmLeadership, count, start }: {
+    confirmLeadership: () => LeadershipCheck;
+    count: number;
+    start: number;
+  },
+): Promise<ConsumedEntries & { index: number }> {
+  const openSegment = (name: string) => {
+    const info = routes.partitionNow(name);
+    return info && openSegmentOf(info);
+  };
+  const before = new Map<string, ReturnType<typeof openSegment>>();
+  const isUnchanged = (name: string) =>
+    openSegment(name) === before.get(name) && !before.get(name)?.isSealing;
   for (const isUnconfirmed of [true, false]) {
-    for (const partition of partitions) {
+    for (let step = 0; step < partitions.length; step++) {
+      const index = (start + step) % partitions.length;
+      const partition = partitions[index]!;
+      before.set(partition, openSegment(partition));
       const consumed = await routeConsume(routes, partition, { count, isUnconfirmed });
-      if (consumed.count > 0) return { ...consumed, isExhausted: false };
+      if (consumed.count > 0) return { ...consumed, isExhausted: false, index };
     }
     const isConfirmed = isUnconfirmed &&
       await confirmLeadership().wait((ageMs) => ageMs < LEADERSHIP_POLL_MS_MAX);
-    if (isConfirmed && openSegments().every((open, i) => open === before[i] && !open?.isSealing)) {
-      break;
-    }
+    if (isConfirmed && partitions.every(isUnchanged)) break;
   }
-  return NO_ENTRIES;
+  return { ...NO_ENTRIES, index: start };
 }
 
 /**

@@ -101,8 +101,8 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a GET confirms the high watermarks of all partitions",
     {
       file: "server/partitions/read/consume.ts",
-      from: "if (isConfirmed && openSegments()",
-      to: "if (openSegments()",
+      from: "if (isConfirmed && partitions.every(",
+      to: "if (partitions.every(",
     },
   ),
   oldRoundCounts: foundIn("lateResponse", "a leadership check doesn't cover later reads", {
