@@ -39,11 +39,6 @@ import { ShardedKeys } from "./sharded_keys.ts";
 
 /** Size of one read, in bytes. Processing it blocks the main thread. */
 const READ_BYTES = 128 * 1024;
-/**
- * A message that occupies at least this fraction of its batch is returned as a view instead of a
- * copy.
- */
-const UNCOPIED_FRACTION_MIN = 0.9;
 const NO_KEY = new Uint8Array(0);
 /** Memory used by an empty index, in bytes. */
 const EMPTY_INDEX_BYTES = 512;
@@ -271,7 +266,13 @@ export class KeyIndex {
       maxBytes: READ_BYTES,
       ...isolation,
     });
-    if (records !== "trimmed" && records.bytes.length > 0) return records;
+    if (records !== "trimmed") {
+      // Indexing can wait for other work, so it must not hold the read's buffer.
+      const { release, ...borrowed } = records;
+      const bytes = borrowed.bytes.slice();
+      release?.();
+      if (bytes.length > 0) return { ...borrowed, bytes };
+    }
     const first = logStartOffsetOf(await this.#deps.routes.mustFindPartition(this.partition));
     if (first <= offset) {
       throw new UnavailableError(`failed to read ${this.partition} at offset ${offset}`);
@@ -286,10 +287,14 @@ export class KeyIndex {
     // The index contains only committed messages, but they may be above the last stable offset.
     const records = await this.#fetch(offset, { count: 1, maxBytes: 1, isUncommitted: true });
     if (records === "trimmed") return null;
-    for (;; await decompression.next()) {
-      const reader = new MessageReader(records, { offset, decompression });
-      if (reader.next()) return reader.offset === offset ? detachedMessage(reader) : null;
-      if (!reader.isThrottled) return null;
+    try {
+      for (;; await decompression.next()) {
+        const reader = new MessageReader(records, { offset, decompression });
+        if (reader.next()) return reader.offset === offset ? detachedMessage(reader) : null;
+        if (!reader.isThrottled) return null;
+      }
+    } finally {
+      records.release?.();
     }
   }
 
@@ -310,7 +315,7 @@ export class KeyIndex {
   async #fetch(
     offset: number,
     limits: Isolation & { count: number; maxBytes: number },
-  ): Promise<FetchedRecords | "trimmed"> {
+  ): Promise<FetchedRecords & { release: (() => void) | undefined } | "trimmed"> {
     try {
       const spec = { offset, ...limits, topicId: this.#deps.topicId };
       const { bytes, firstOffset = offset, lost = [], release } = await fetchPastHoles(
@@ -318,9 +323,7 @@ export class KeyIndex {
         this.partition,
         spec,
       );
-      const records = { bytes: bytes.slice(), firstOffset, lost };
-      release?.();
-      return records;
+      return { bytes, firstOffset, lost, release };
     } catch (error) {
       if (errorCodeOf(error) === "offsetOutOfRange") return "trimmed";
       throw error;
@@ -339,16 +342,9 @@ function setIfNewer(keys: ShardedKeys, key: Uint8Array, stored: number): void {
   }
 }
 
-/**
- * Copies the current message, because a view would retain the whole batch. Skips the copy if it
- * fills the batch.
- */
+/** Copies the current message out of the read's buffer. */
 function detachedMessage(reader: MessageReader): Message {
-  const message = reader.message();
-  if (reader.end - reader.start >= UNCOPIED_FRACTION_MIN * reader.bytes.buffer.byteLength) {
-    return message;
-  }
-  const { headers, key, value, ...place } = message;
+  const { headers, key, value, ...place } = reader.message();
   return {
     ...place,
     key: key?.slice() ?? null,
