@@ -195,8 +195,9 @@ export class Copier {
   }
 }
 
-function metadataIntervalMs({ failure, isStopped, source }: PartitionCopy, nowMs: number): number {
-  if (source !== null || isStopped) return METADATA_MS.max;
+function metadataIntervalMs(copy: PartitionCopy, nowMs: number): number {
+  if (copy.source !== null || copy.isStopped) return METADATA_MS.max;
+  const { failure } = copy;
   if (failure === null) return 0;
   return Math.min(METADATA_MS.failing, METADATA_MS.min + (nowMs - failure.sinceMs) / 4);
 }

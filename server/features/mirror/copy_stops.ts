@@ -85,7 +85,8 @@ export class CopyStops {
    * docs/internals/mirror.md).
    */
   get #isSkipComplete(): boolean {
-    return this.#copy.segment.highWatermark >= this.#skipEndOffset && this.#isSkipping;
+    return this.#skipEndOffset < Infinity &&
+      this.#copy.segment.highWatermark >= this.#skipEndOffset && this.#isSkipping;
   }
 
   get #isSkipping(): boolean {

@@ -106,10 +106,10 @@ export class Fetcher {
     let hasBacklog = false;
     try {
       await this.#probe(
-        all.filter((each) => !isActive(each) && startMs - each.copy.heardMs >= PROBE_INTERVAL_MS),
+        all.filter((each) => startMs - each.copy.heardMs >= PROBE_INTERVAL_MS && !isActive(each)),
       );
       await this.#validate(
-        all.filter((each) => isActive(each) && each.copy.phase === "validatingEpoch"),
+        all.filter((each) => each.copy.phase === "validatingEpoch" && isActive(each)),
       );
       const ready = all.filter((each) => isActive(each) && isCurrent(each) && canFetch(each.copy));
       if (ready.length > 0) hasBacklog = await this.#fetch(this.#select(ready));
