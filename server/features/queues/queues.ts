@@ -15,10 +15,8 @@ import {
   mapConcurrently,
   OutcomeUnknownError,
   type Owned,
-  type PartitionOffsets,
   partitionsMaxForMemory,
   READ_BYTES_MAX,
-  RejectedError,
   REQUEST_TIMEOUT_MS,
   UnavailableError,
   UnknownQueueError,
@@ -43,7 +41,6 @@ import type {
   AcquireRequest,
   LocallyAcquired,
   LocalTakeRequest,
-  PartitionQueueReport,
   PendingMessage,
   RedriveOptions,
   RedriveOutcome,
@@ -52,13 +49,13 @@ import type {
 import { type QueueReport, queueReport } from "./queue_reports.ts";
 import { type ChangeEndpoint, QUEUE_RPC, serveQueues } from "./queue_rpc.ts";
 import {
-  findSeekChange,
-  reportsAt,
-  requireReports,
-  type SeekChange,
-  type SeekTarget,
-  validateSeekTarget,
-} from "./queue_seek.ts";
+  PARTITION_LIMIT,
+  purgeQueue,
+  type PurgeScope,
+  type SeekOptions,
+  seekQueue,
+} from "./queue_resets.ts";
+import { requireReports, type SeekChange } from "./queue_seek.ts";
 import { GROUP_SETTINGS, QueueSettings } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
 import type { Acknowledgement } from "./queue_state.ts";
@@ -90,8 +87,6 @@ const ISOLATION_WAITS_MS = [2, 50];
  * already running.
  */
 const FILL_WAIT_MS_MAX = 250;
-/** Maximum number of partitions that one call changes concurrently. */
-const PARTITION_LIMIT = { concurrency: 64 };
 /** Maximum number of partitions in one listing of pending messages. */
 const LISTED_PARTITIONS_MAX = 4;
 
@@ -235,10 +230,7 @@ export interface QueueApi {
    * @throws {OffsetOutOfRangeError | UnavailableError} if nothing was changed.
    * @throws {OutcomeUnknownError} if the seek may have been applied to some partitions.
    */
-  seek(
-    name: QueueName,
-    options: { to: SeekTarget; partition: number | null; isDryRun: boolean },
-  ): Promise<SeekChange[]>;
+  seek(name: QueueName, options: SeekOptions): Promise<SeekChange[]>;
   /**
    * Lists the first available, delayed and acquired messages of one partition, or of the first few
    * that have any.
@@ -299,11 +291,6 @@ export interface QueueApi {
    */
   reports(names: readonly QueueName[]): Promise<QueueReport[]>;
 }
-
-/**
- * Limits a purge to the jobs before these offsets. If there are more than `limit`, it is refused.
- */
-type PurgeScope = PartitionOffsets & { readonly limit?: number | undefined };
 
 /** Implements the queue operations for all client protocols, which call it through the broker. */
 export class Queues implements QueueApi {
@@ -601,78 +588,19 @@ export class Queues implements QueueApi {
   }
 
   async purge(name: QueueName, shown?: PurgeScope): Promise<number> {
-    const queue = await this.#reportOf(name);
-    const all: { report: PartitionQueueReport; offset: number | null }[] = shown
-      ? reportsAt(queue, shown)
-      : requireReports(queue, null).map((report) => ({ report, offset: null }));
-    const targets = all.filter(({ report }) => report.start < report.end);
-    // ⛔ All leaders agree before any changes. One of 0.6.2, which would ignore the offset, fails
-    // here.
-    const counts = await mapConcurrently(
-      targets,
-      async ({ offset, report: { available, delayed, partition } }) =>
-        offset === null
-          ? available + delayed
-          : await this.#change({ ...name, partition }, this.#rpc.countPurged, [offset]),
-      PARTITION_LIMIT,
-    );
-    const count = counts.reduce((sum, each) => sum + each, 0);
-    if (count > (shown?.limit ?? Infinity)) {
-      throw new RejectedError(
-        `nothing was done, because it would now purge ${count} jobs: look at the queue again`,
-      );
-    }
-    await this.#changeAll(
-      targets,
-      ({ offset, report: { partition } }) =>
-        this.#change({ ...name, partition }, this.#rpc.purge, [offset]),
-    );
-    return count;
+    const { countPurged, purge } = this.#rpc;
+    return await purgeQueue(await this.#reportOf(name), shown, {
+      count: (partition, offset) => this.#change({ ...name, partition }, countPurged, [offset]),
+      purge: (partition, offset) => this.#change({ ...name, partition }, purge, [offset]),
+    });
   }
 
-  async seek(
-    name: QueueName,
-    { isDryRun, partition, to }: { to: SeekTarget; partition: number | null; isDryRun: boolean },
-  ): Promise<SeekChange[]> {
-    const queue = await this.#reportOf(name);
-    const targets: Omit<Parameters<typeof findSeekChange>[1], "topic">[] =
-      typeof to === "object" && "offsets" in to
-        ? reportsAt(queue, to).map(({ offset, report }) => ({ report, to: { offset } }))
-        : requireReports(queue, partition).map((report) => ({ report, to }));
-    validateSeekTarget(to, targets.length);
-    const changes = await mapConcurrently(
-      targets,
-      (target) => findSeekChange(this.#deps.routes, { topic: name.topic, ...target }),
-      PARTITION_LIMIT,
-    );
-    if (isDryRun) return changes;
-    return await this.#changeAll(changes, async (change) => (
-      { ...change, to: await this.reset({ ...name, partition: change.partition }, change.to) }
-    ));
-  }
-
-  /**
-   * After a partial success, throws {@link OutcomeUnknownError}, because other errors imply that
-   * nothing changed.
-   */
-  async #changeAll<T, R>(
-    partitions: readonly T[],
-    change: (partition: T) => Promise<R>,
-  ): Promise<R[]> {
-    let done = 0;
-    try {
-      return await mapConcurrently(partitions, async (partition) => {
-        const result = await change(partition);
-        done++;
-        return result;
-      }, PARTITION_LIMIT);
-    } catch (error) {
-      if (done === 0) throw error;
-      throw new OutcomeUnknownError(
-        `only ${done} of ${partitions.length} partitions confirmed the change ` +
-          `(${wireMessage(error)}): retry the request`,
-      );
-    }
+  async seek(name: QueueName, options: SeekOptions): Promise<SeekChange[]> {
+    return await seekQueue(await this.#reportOf(name), options, {
+      routes: this.#deps.routes,
+      topic: name.topic,
+      reset: (partition, offset) => this.reset({ ...name, partition }, offset),
+    });
   }
 
   async #reportOf(name: QueueName): Promise<QueueReport> {
