@@ -7,9 +7,10 @@
 import { Buffer } from "node:buffer";
 import { Walrus } from "../../mod.ts";
 import type { Jobs } from "../../server/protocols/http/api.ts";
-import { connectKafka, until } from "../../tests/cluster/mod.ts";
+import { until } from "../../tests/cluster/mod.ts";
 import { findFreePorts, LocalCluster } from "../../tools/local/mod.ts";
 import { chunksOf, type Feature, type Job, shell, sumOf, WALRUS, type Way } from "./job.ts";
+import { acceptAsShareConsumer, commitAll, openKafka } from "./kafka.ts";
 
 /** The subject of the topics of the feature `schemas` is their name with `-value`. */
 export const SCHEMA = { id: "long", city: "string", note: "string" } as const;
@@ -63,6 +64,19 @@ async function pages(job: Job, query = ""): Promise<number> {
     if (ends.includes('"isEnd":true')) return count;
     position = `after=${encodeURIComponent(/"after":"([^"]*)"/.exec(ends)![1]!)}`;
   }
+}
+
+/** Counts the events of a live stream, until it has one for each value. */
+async function events(job: Job): Promise<number> {
+  let count = 0;
+  let rest = Buffer.alloc(0);
+  for await (const chunk of (await fetch(url(job, "messages/live?offset=0"))).body!) {
+    const body = Buffer.concat([rest, chunk]);
+    for (let at = body.indexOf(FIELD); at >= 0; at = body.indexOf(FIELD, at + 1)) count++;
+    if (count >= job.values.length) break;
+    rest = body.subarray(1 - FIELD.length);
+  }
+  return count;
 }
 
 async function lengthOf(
@@ -201,6 +215,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
       kcat: lines((job) => `${kcatOut(job)} -J`),
       CLI: lines((job) => `${tail(job)} --json`),
       HTTP: outOf(pages),
+      "HTTP, live": outOf(events),
     },
   },
   search: {
@@ -232,6 +247,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
   queue: {
     counts: { small: 10_000, large: 100 },
     ways: {
+      Kafka: outOf(acceptAsShareConsumer),
       HTTP: outOf(acceptAll),
       client: outOf(({ client, topic }) => {
         const queue = client.queue(topic, "q", { autoAccept: true, follow: false });
@@ -242,6 +258,10 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
   transaction: {
     counts: { small: 10_000, large: 100 },
     ways: {
+      Kafka: into((job) => {
+        const chunks = chunksOf(job.values, 50).values();
+        return Promise.all(Array.from({ length: 4 }, () => commitAll(job, chunks)));
+      }),
       HTTP: into(({ address, topic, values }) =>
         sumOf(chunksOf(values, 50), 4, async (chunk) => {
           const messages = chunk.map((value) => ({ topic, value }));
@@ -298,10 +318,8 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
   "create topics": {
     counts: { small: 200 },
     ways: {
-      Kafka: creating(async ({ address, stack }) => {
-        const open = () => connectKafka(Number(address.split(":")[1]));
-        const idle = await Promise.all(Array.from({ length: 16 }, open));
-        for (const kafka of idle) stack.defer(() => kafka.close());
+      Kafka: creating(async (job) => {
+        const idle = await Promise.all(Array.from({ length: 16 }, () => openKafka(job)));
         return async (name) => {
           const kafka = idle.pop()!;
           const topics = [{ name, numPartitions: 1, replicationFactor: -1 }];
