@@ -137,6 +137,23 @@ function creating(open: (job: Job) => Promise<(name: string) => Promise<unknown>
   };
 }
 
+/** A way to send each value to a new topic of its own, with 16 requests in flight. */
+function starting(send: (job: Job, topic: string, value: string) => Promise<unknown>): Way {
+  return async (job) => {
+    const { client, values } = job;
+    const names = values.map((_, index) => `${job.topic}-${index}`);
+    await sumOf(names, 16, (name) => client.createTopic(name).then(() => 1));
+    const remove = async (name: string) => {
+      const { messages } = await client.fetch(name, 0);
+      return await client.deleteTopic(name).then(() => messages.length);
+    };
+    return async () => {
+      await sumOf(names, 16, (name, index) => send(job, name, values[index]!).then(() => 1));
+      return () => sumOf(names, 16, remove);
+    };
+  };
+}
+
 /** Starts a node with a bucket. Returns the work that fills a topic and waits for its backup. */
 async function backUp(job: Job): Promise<() => Promise<number>> {
   const [clientPort, raftPort] = findFreePorts(2);
@@ -244,6 +261,16 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
       ),
     },
   },
+  "shared cursor, a partition each": {
+    counts: { small: 1000 },
+    ways: {
+      async text({ client, topic, values }) {
+        await client.createTopic(topic, { partitions: values.length });
+        await client.produceMany(topic, values.map((value, id) => ({ key: `${id}`, value })));
+        return () => sumOf(values, 1, async () => Number(await client.get(topic) !== null));
+      },
+    },
+  },
   queue: {
     counts: { small: 10_000, large: 100 },
     ways: {
@@ -313,6 +340,14 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
         await (await backUp(job))();
         return () => dump(job, bucketOf(job));
       },
+    },
+  },
+  "first message of a topic": {
+    counts: { small: 200 },
+    ways: {
+      HTTP: starting((job, topic, value) => post(url({ ...job, topic }, "messages"), [{ value }])),
+      client: starting(({ client }, topic, value) => client.produce(topic, value)),
+      text: starting(({ client }, topic, value) => client.put(topic, value)),
     },
   },
   "create topics": {

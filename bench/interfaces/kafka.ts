@@ -25,6 +25,8 @@ export async function openKafka({ address, stack }: Job): Promise<Kafka> {
 export async function acceptAsShareConsumer(job: Job): Promise<number> {
   const kafka = await openKafka(job);
   const { id: topicId } = await job.client.http<TopicDetails>(`GET /v1/topics/${job.topic}`);
+  // A share group's own queue would start at the end.
+  await job.client.http(`PUT /v1/topics/${job.topic}/queues/${job.topic}`, { settings: {} });
   let count = 0;
   let held: readonly { firstOffset: number; lastOffset: number }[] = [];
   for (let shareSessionEpoch = 0; count < job.values.length; shareSessionEpoch++) {
