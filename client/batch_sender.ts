@@ -8,7 +8,7 @@
 
 import { concatBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
-import { RequestTimeoutError, ServerError } from "./errors.ts";
+import { OutcomeUnknownError, RequestTimeoutError, ServerError } from "./errors.ts";
 import { errorOfProblem, type HttpTransport, isRetriable, type Problem } from "./http_transport.ts";
 import type { KafkaSender } from "./kafka_sender.ts";
 import { RecordWriter } from "../wire/record_writer.ts";
@@ -22,6 +22,8 @@ const REQUEST_BYTES_MAX = 512 * 1024;
 /** Writers of at least this size are reused, because large garbage forces full collections. */
 const SPARE_BYTES_MIN = 64 * 1024;
 const SPARE_WRITERS_MAX = 16;
+
+const MAY_BE_STORED = "An earlier attempt may have stored the messages.";
 
 /** Dependencies of a {@link BatchSender}. See `ClientOptions`. */
 export interface BatchSenderDeps {
@@ -89,12 +91,21 @@ export class BatchSender {
   /** Resolves to the batch's base offset. Throws as `HttpTransport.send` does. */
   async send(attempt: BatchAttempt): Promise<number> {
     const kafka = attempt.isSmall ? this.#deps.kafka : undefined;
-    const stored = kafka?.accepts(attempt.bytes) ? await kafka.send(attempt.bytes, attempt) : null;
-    if (stored !== null) return stored;
+    const outcome = kafka?.accepts(attempt.bytes) ? await kafka.send(attempt.bytes, attempt) : null;
+    if (typeof outcome === "number") return outcome;
     const isAlone = this.#queues.size === 0;
-    const offset = await this.#enqueue(attempt);
-    if (isAlone) kafka?.onStored();
-    return offset;
+    try {
+      const offset = await this.#enqueue(attempt);
+      if (isAlone) kafka?.onStored();
+      return offset;
+    } catch (error) {
+      if (outcome !== "unknown" || error instanceof OutcomeUnknownError) throw error;
+      // ⛔ This error shows only that the repetition had no effect.
+      const text = `${(error as Error).message.replace(/\.?$/, ".")} ${MAY_BE_STORED}`;
+      throw Object.assign(new OutcomeUnknownError(text), {
+        code: (error as ServerError).code ?? null,
+      });
+    }
   }
 
   #enqueue(attempt: BatchAttempt): Promise<number> {

@@ -4,28 +4,35 @@
  *
  * It is only a shortcut, and every batch can take HTTP instead:
  *
- * - The connection opens in the background, after several batches were sent alone over HTTP.
+ * - The connection opens in the background, after a quick series of batches that were sent alone. A
+ *   user with a connection quota gets none, because their other clients may need it.
  * - It carries one request at a time. A node responds in order, so an unavailable partition would
  *   otherwise delay the others.
- * - HTTP repeats a rejected batch, and so reports the error in the usual words. The batch keeps its
- *   sequence numbers, so it is stored at most once.
+ * - HTTP repeats a rejected or unconfirmed batch, and so reports the error in the usual words. The
+ *   batch keeps its sequence numbers, so it is stored at most once.
+ * - Some batches still take HTTP, so that its connection stays open.
  *
  * @module
  */
 
 import type { Clock } from "../world/clock.ts";
 import type { Timer } from "../world/event_loop.ts";
-import { type Connection, formatAddress, type Network } from "../world/network.ts";
+import type { Connection, Network } from "../world/network.ts";
 import { FrameReader } from "../wire/mod.ts";
 import { CONNECTION_IDLE_MS } from "./dispatcher.ts";
-import { OutcomeUnknownError } from "./errors.ts";
 import { DELAY_HEADER } from "./message.ts";
 import type { NodeSelector, NodeState } from "./node_selector.ts";
 
-/** Number of batches that HTTP stores before the connection opens. */
-const WARM_UP_BATCHES = 16;
+/**
+ * The series that opens the connection: its batches, and their maximum distance in milliseconds.
+ */
+const SERIES = { count: 16, gapMs: 100 } as const;
+/** A node that takes longer to accept the connection is too far away to gain from it. */
+const CONNECT_TIMEOUT_MS = 1000;
 /** Time for which only HTTP is used after a failure or a rejection, in milliseconds. */
 const PAUSE_MS = 30_000;
+/** An idle connection closes this soon, because a node that stops waits for Kafka's clients. */
+const IDLE_MS = 500;
 const RESPONSE_BYTES_MAX = 4096;
 
 /** The API key and the version of each request, from Kafka's protocol guide. */
@@ -71,6 +78,7 @@ export class KafkaSender {
   #storedCount = 0;
   #storedMs = -Infinity;
   #pausedUntilMs = -Infinity;
+  #isAllowed = false;
 
   constructor(nodes: NodeSelector, options: KafkaSenderOptions) {
     this.#nodes = nodes;
@@ -81,21 +89,17 @@ export class KafkaSender {
   accepts(batch: Uint8Array): boolean {
     const link = this.#link;
     if (link === null || !link.isReady) return false;
-    const isStale = link.node.failedMs >= link.openedMs ||
-      this.#options.clock.nowMs() - link.usedMs >= CONNECTION_IDLE_MS;
-    if (isStale) this.#drop(link);
-    return !isStale && !bufferOf(batch).includes(DELAY_HEADER);
+    if (link.node.failedMs >= link.openedMs) this.#drop(link);
+    const sinceHttpMs = this.#options.clock.nowMs() - this.#storedMs;
+    return this.#link === link && sinceHttpMs < CONNECTION_IDLE_MS / 2 &&
+      !bufferOf(batch).includes(DELAY_HEADER);
   }
 
-  /**
-   * Resolves to the batch's base offset, or to `null` if the node has rejected it.
-   *
-   * @throws {OutcomeUnknownError} if the batch may have been stored.
-   */
+  /** Resolves to the batch's base offset, or else says whether it may have been stored. */
   async send(
     batch: Uint8Array,
     { partition, topic }: { topic: string; partition: number },
-  ): Promise<number | null> {
+  ): Promise<number | "rejected" | "unknown"> {
     const link = this.#link!;
     link.isReady = false;
     // No transactional id, acks=all, a timeout, and one topic with one partition.
@@ -107,21 +111,24 @@ export class KafkaSender {
     link.isReady = errorCode === 0 && response!.readInt32BE(response!.length - 4) === 0;
     if (!link.isReady) this.#pause(link);
     if (errorCode === 0) return Number(response!.readBigInt64BE(response!.length - 20));
-    if (!UNKNOWN_OUTCOME_CODES.includes(errorCode)) return null;
+    if (!UNKNOWN_OUTCOME_CODES.includes(errorCode)) return "rejected";
     this.#nodes.onFailure(link.node);
-    const address = formatAddress(link.node.address);
-    throw new OutcomeUnknownError(
-      `${address} did not confirm a batch for ${topic}. It may or may not have been stored.`,
-    );
+    return "unknown";
+  }
+
+  /** Called with each response that says whether the user can spare a connection. */
+  allow(isAllowed: boolean): void {
+    this.#isAllowed = isAllowed;
+    if (!isAllowed && this.#link?.isReady) this.#drop(this.#link);
   }
 
   /** Called when HTTP has stored a small batch that was sent alone. */
   onStored(): void {
     const nowMs = this.#options.clock.nowMs();
-    this.#storedCount = nowMs - this.#storedMs < CONNECTION_IDLE_MS ? this.#storedCount + 1 : 1;
+    this.#storedCount = nowMs - this.#storedMs < SERIES.gapMs ? this.#storedCount + 1 : 1;
     this.#storedMs = nowMs;
-    if (this.#link !== null || this.#storedCount < WARM_UP_BATCHES) return;
-    if (nowMs < this.#pausedUntilMs) return;
+    if (this.#link !== null || this.#storedCount < SERIES.count) return;
+    if (!this.#isAllowed || nowMs < this.#pausedUntilMs) return;
     const node = this.#nodes.candidates()[0]!;
     const state = { connection: null, isReady: false, onResponse: null, timer: null };
     const link = { ...state, node, openedMs: nowMs, usedMs: nowMs };
@@ -136,8 +143,9 @@ export class KafkaSender {
   }
 
   async #open(link: Link): Promise<void> {
-    const { network, password, timeoutMs, user } = this.#options;
-    const connection = await network.connect(await this.#nodes.locate(link.node), { timeoutMs });
+    const { network, password, user } = this.#options;
+    const address = await this.#nodes.locate(link.node);
+    const connection = await network.connect(address, { timeoutMs: CONNECT_TIMEOUT_MS });
     if (this.#link !== link) return connection.close();
     link.connection = connection;
     this.#watch(link);
@@ -185,10 +193,10 @@ export class KafkaSender {
   /** Ends the connection when it is idle, or a response is overdue. All requests share a timer. */
   #watch(link: Link): void {
     const { clock, timeoutMs } = this.#options;
-    const limitMs = link.isReady ? CONNECTION_IDLE_MS : timeoutMs;
+    const limitMs = link.isReady ? IDLE_MS : timeoutMs;
     const leftMs = link.usedMs + limitMs - clock.nowMs();
     if (leftMs <= 0) return this.#drop(link);
-    const waitMs = Math.min(leftMs, timeoutMs, CONNECTION_IDLE_MS);
+    const waitMs = Math.min(leftMs, timeoutMs, IDLE_MS);
     link.timer = clock.after(waitMs, () => this.#watch(link));
   }
 

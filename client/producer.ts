@@ -35,8 +35,9 @@ export interface ProducerDeps extends BatchSenderDeps {
 /** A new producer id, and the partitions of a topic. */
 export interface ProducerInit {
   readonly producerId: string;
-  /** Absent from a node of 0.6.2. */
+  /** Both are absent from a node of 0.6.2. */
   readonly topicId?: string;
+  readonly hasConnectionQuota?: boolean;
   readonly partitionCount: number;
   readonly leaders: readonly (number | null)[];
 }
@@ -218,7 +219,10 @@ export class Producer {
     if (cached !== undefined && clock.nowMs() < cached.expiresMs) return cached.response;
     const metadata = { expiresMs: Infinity, response: initProducer(topic, this.#deps) };
     const onSettled = () => metadata.expiresMs = clock.nowMs() + METADATA_AGE_MS_MAX;
-    metadata.response.then(onSettled, onSettled);
+    metadata.response.then(({ hasConnectionQuota = true }) => {
+      onSettled();
+      this.#deps.kafka?.allow(!hasConnectionQuota);
+    }, onSettled);
     this.#topics.set(topic, metadata);
     return metadata.response;
   }

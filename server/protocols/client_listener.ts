@@ -205,6 +205,7 @@ export class ClientListener {
       largeMessages: memory.pool("largeMessages"),
       largeRequests: memory.pool("largeRequests"),
       partitionCount: deps.partitionCount,
+      hasConnectionQuota: (user) => user !== null && deps.quotas.connectionsMax(user) < Infinity,
       listings: new Map(),
       onUnreserved: (bytes) => {
         this.#uncheckedBytes += bytes;

@@ -90,6 +90,7 @@ export interface SessionBudgets {
   largeRequests: MemoryPool;
   /** Returns the number of partitions in a topic, or in the cluster if `topic` is `null`. */
   partitionCount: (topic: string | null) => number;
+  hasConnectionQuota: (user: string | null) => boolean;
   /**
    * Reports response bytes that no pool had room for. The listener may then disconnect clients that
    * don't read.

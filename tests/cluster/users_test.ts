@@ -211,7 +211,7 @@ Deno.test("Users and ACLs apply on all nodes, including open connections", async
   });
 });
 
-Deno.test("Awaited sends log in to Kafka's protocol, and end with the user's password", async () => {
+Deno.test("Awaited sends log in to Kafka's protocol, unless the user has a connection quota", async () => {
   await withCluster({}, async ({ clientPorts: [port], nodes: [node] }) => {
     const connect = (login: object) =>
       WalrusClient.connect(`127.0.0.1:${port}`, { ...LONG_TIMEOUT, ...login });
@@ -220,13 +220,23 @@ Deno.test("Awaited sends log in to Kafka's protocol, and end with the user's pas
     await usersBy(owner).setPassword("billing", "Zürich");
     await usersBy(owner).grant("billing", USE);
     await using billing = await connect({ user: "billing", password: "Zürich" });
+    const usesKafka = async (name: string) =>
+      (await owner.http<ClientList>("GET /v1/clients")).clients
+        .some(({ protocol, user }) => protocol === "kafka" && user === name);
     await until("a send has taken Kafka's protocol", async () => {
       for (let i = 0; i < 20; i++) await billing.produce("logs", "x");
-      const { clients } = await owner.http<ClientList>("GET /v1/clients?topic=logs");
-      return clients.some(({ protocol, user }) => protocol === "kafka" && user === "billing");
+      return await usesKafka("billing");
     });
     await usersBy(owner).setPassword("billing", "other");
-    const isRefused = () => billing.produce("logs", "x").then(() => false, () => true);
-    await until("it is logged out", isRefused);
+    const send = () => billing.produce("logs", "x").then(() => null, (error) => error);
+    await until("it is logged out", async () => (await send())?.code === "unauthenticated");
+
+    await usersBy(owner).setPassword("frugal", "sesame");
+    await usersBy(owner).grant("frugal", USE);
+    const quota = { producerByteRate: null, consumerByteRate: null, connections: 5 };
+    await owner.http("PUT /v1/users/frugal", { quota });
+    await using frugal = await connect({ user: "frugal", password: "sesame" });
+    for (let i = 0; i < 200; i++) await frugal.produce("logs", "x");
+    assert.equal(await usesKafka("frugal"), false);
   }, { nodes: 1 });
 });

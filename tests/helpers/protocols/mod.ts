@@ -32,6 +32,7 @@ export function testBudgets(clock: Clock, budgets: Partial<SessionBudgets> = {})
     largeMessages: new MemoryPool(1e8, clock),
     largeRequests: new MemoryPool(1e8, clock),
     partitionCount: () => 1,
+    hasConnectionQuota: () => false,
     listings: new Map(),
     onUnreserved: () => {},
     scheduler: clock.scheduler,

@@ -73,3 +73,12 @@ for (const fault of ["kill", "pause"] as const) {
       assert.deepEqual(await stored(cluster), sent);
     }));
 }
+
+Deno.test("Awaited sends keep their connections", () =>
+  clientCluster({}, async (cluster) => {
+    const { client, clock, connections } = cluster;
+    await warmUp(cluster);
+    const before = connections();
+    for (let i = 0; i < 200; i++, await sleep(clock, 100)) await client.produce("t", "x");
+    assert.equal(connections(), before);
+  }));

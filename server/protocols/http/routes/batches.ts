@@ -56,6 +56,7 @@ export const BATCH_ROUTES: readonly Route[] = [
       z.object({
         producerId: z.string().describe("Up to 19 digits"),
         topicId: z.string(),
+        hasConnectionQuota: z.boolean().describe("Whether the user's connections are limited"),
         partitionCount: count,
         leaders: z.array(count.nullable()).describe(
           "The leader of each partition; null if it is unavailable",
@@ -63,12 +64,13 @@ export const BATCH_ROUTES: readonly Route[] = [
       }),
       "The producer id and the topic's partitions",
     ),
-  }, async ({ broker, params: { topic } }) => {
+  }, async ({ access, broker, params: { topic }, session }) => {
     await broker.partitions.forKey(topic, { key: null, connection: 0 });
     const { partitions, topicId } = await requireTopic(broker, topic);
     const leaders = partitions.map(({ leader }) => leader);
     const producerId = `${broker.newProducerId()}`;
-    return { producerId, topicId, partitionCount: leaders.length, leaders };
+    const hasConnectionQuota = session.client.budgets.hasConnectionQuota(access.user);
+    return { producerId, topicId, hasConnectionQuota, partitionCount: leaders.length, leaders };
   }),
 
   route("POST /v1/topics/{topic}/batches", {
