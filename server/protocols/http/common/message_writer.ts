@@ -6,6 +6,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
+import { concatBytes } from "../../../../world/bytes.ts";
 import { wrapInt32 } from "../../../../world/fixed_width.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import type { Message } from "../../../records/mod.ts";
@@ -24,6 +25,7 @@ const ESCAPES: Readonly<Uint8Array> = Uint8Array.from(
 );
 const LONG_ESCAPE = 0x75;
 const ENCODER = new TextEncoder();
+const COMMA: Readonly<Uint8Array> = ENCODER.encode(",");
 
 /** Appends to a result, until {@link take} returns it. Results share chunks of memory. */
 export class MessageWriter {
@@ -52,6 +54,12 @@ export class MessageWriter {
   }
 
   message(partition: number, message: Message, decoded?: DecodedParts): this {
+    this.openMessage(partition, message);
+    return decoded ? this.ascii(',"decoded":').json(decoded).ascii("}") : this.ascii("}");
+  }
+
+  /** Writes a message without its closing brace, so that more fields can follow. */
+  openMessage(partition: number, message: Message): this {
     const { headers, key, offset, timestampMs, value } = message;
     if (timestampMs !== this.#lastMs) this.#lastTime = JSON.stringify(timeText(timestampMs));
     this.#lastMs = timestampMs;
@@ -63,7 +71,7 @@ export class MessageWriter {
       this.ascii(index === 0 ? '{"name":' : ',{"name":').json(name);
       this.ascii(',"value":').#field(value).ascii("}");
     }
-    return decoded ? this.ascii('],"decoded":').json(decoded).ascii("}") : this.ascii("]}");
+    return this.ascii("]");
   }
 
   ascii(text: string): this {
@@ -137,6 +145,19 @@ export class MessageWriter {
     this.#at = begun.length;
     return this.#chunk;
   }
+}
+
+/**
+ * Returns a line of JSON: an object with a list of encoded items, and then the fields of `rest`.
+ */
+export function objectWithList(
+  name: string,
+  items: readonly Uint8Array[],
+  rest: object,
+): Uint8Array {
+  const parts = items.flatMap((json) => [COMMA, json]).slice(1);
+  const tail = ENCODER.encode(`],${JSON.stringify(rest).slice(1)}\n`);
+  return concatBytes([ENCODER.encode(`{"${name}":[`), ...parts, tail]);
 }
 
 /**

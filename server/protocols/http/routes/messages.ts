@@ -4,13 +4,13 @@
  * @module
  */
 
-import { Buffer } from "node:buffer";
 import { z } from "@hono/zod-openapi";
 import { appendMessages, type TopicDescription } from "../../../broker/mod.ts";
-import { type Clock, concatBytes } from "../../../../world/mod.ts";
+import type { Clock } from "../../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import { appendDepsOf, appendLines } from "../common/appends.ts";
 import { liveEvents } from "../common/live.ts";
+import { objectWithList } from "../common/message_writer.ts";
 import { MergedReader } from "../common/merged_reader.ts";
 import { CONDITION, filterOf, type FilterQuery } from "../common/message_filter.ts";
 import { bytesOf, Message, messageOf, timeMsOf } from "../common/message_json.ts";
@@ -45,7 +45,6 @@ import { mapMessages, MessageInput } from "../common/json_values.ts";
 export const PAGE_BYTES_MAX: number = 4 * READ_BYTES_MAX;
 /** Maximum time that a request scans for messages that match its filter, in milliseconds. */
 const SCAN_MS_MAX = 1000;
-const COMMA: Readonly<Uint8Array> = Buffer.from(",");
 
 /** Query parameters of an append. */
 export const AppendQuery = z.object({
@@ -376,7 +375,5 @@ async function readPage(
     ...undecoded > 0 && { undecoded },
     ...untested > 0 && { untested },
   };
-  const parts = (isBackward ? messages.reverse() : messages).flatMap((json) => [COMMA, json]);
-  const tail = Buffer.from(`],${JSON.stringify(rest).slice(1)}\n`);
-  return concatBytes([Buffer.from('{"messages":['), ...parts.slice(1), tail]);
+  return objectWithList("messages", isBackward ? messages.reverse() : messages, rest);
 }

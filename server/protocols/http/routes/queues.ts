@@ -25,7 +25,9 @@ import {
   type Taken,
   unknownQueue,
 } from "../../../features/queues/mod.ts";
-import { type LargeValueSink, Message, messageJson, timeText } from "../common/message_json.ts";
+import { Message, timeText } from "../common/message_json.ts";
+import { MessageWriter, objectWithList } from "../common/message_writer.ts";
+import { JSON_TYPE } from "../common/request_body.ts";
 import { PAGE_BYTES_MAX } from "./messages.ts";
 import { HttpError, invalidRequest, problemOf } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
@@ -324,11 +326,19 @@ export const QUEUE_ROUTES: readonly Route[] = [
       bytesMax: () => session.memoryGate.responses.limitOf(PAGE_BYTES_MAX),
       signals: call.stopSignals,
     });
-    const jobs = acquired.flatMap((messages) => jobsOf(messages, { holder, largeValues }));
+    const writer = new MessageWriter(largeValues);
+    const jobs = acquired.flatMap((messages) => jobsOf(messages, { holder, writer }));
     const { maxAttempts, leaseMs: defaultMs } = queues.settings(name, HTTP_QUEUE);
     const isolated = acquired.some(({ deliveryMax }) => deliveryMax === 1);
     const afterExpiry = acquired.some(({ isAfterExpiry }) => isAfterExpiry);
-    return { jobs, leaseMs: leaseMs ?? defaultMs, maxAttempts, isolated, afterExpiry };
+    const rest: Omit<Jobs, "jobs"> = {
+      leaseMs: leaseMs ?? defaultMs,
+      maxAttempts,
+      isolated,
+      afterExpiry,
+    };
+    call.responseHeaders["content-type"] = JSON_TYPE;
+    return objectWithList("jobs", jobs, rest);
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/accept", {
@@ -476,19 +486,19 @@ async function resetsForNew({ queues }: Broker, name: QueueName): Promise<Record
   );
 }
 
+/** Returns the JSON of each job. */
 function jobsOf(
   acquired: Taken,
-  { holder, largeValues }: { holder: string; largeValues: LargeValueSink },
-): Job[] {
+  { holder, writer }: { holder: string; writer: MessageWriter },
+): Uint8Array[] {
   const { partition, spans } = acquired;
-  const jobs: Job[] = [];
+  const jobs: Uint8Array[] = [];
   const reader = new MessageReader(acquired, { offset: spans[0]!.first });
   for (const { attempt, end, first } of spans) {
     while (reader.offset < end - 1 && reader.next()) {
       if (reader.offset < first) continue;
-      const receipt = `${partition}.${reader.offset}.${holder}`;
-      const message = messageJson(partition, reader.message(), largeValues);
-      jobs.push(Object.assign(message, { receipt, attempt }));
+      const rest = `,"receipt":"${partition}.${reader.offset}.${holder}","attempt":${attempt}}`;
+      jobs.push(writer.openMessage(partition, reader.message()).ascii(rest).take());
     }
   }
   return jobs;
