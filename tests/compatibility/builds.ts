@@ -89,7 +89,9 @@ export function writeLastReleaseAt(format: number): string {
     from: "formatMax: METADATA_FORMAT",
     to: `formatMax: ${format}`,
   };
-  copySource(exportLastRelease(), { to, paths: PROGRAM_PATHS, edits: [edit] });
+  const root = exportLastRelease();
+  const paths = PROGRAM_PATHS.filter((path) => existsSync(`${root}/${path}`));
+  copySource(root, { to, paths, edits: [edit] });
   return to;
 }
 
