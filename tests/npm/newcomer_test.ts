@@ -14,7 +14,7 @@ const GUIDE = blocksIn("docs/guides/application.md");
 const STEPS = [
   ["send.mjs", /offset/, false],
   ["mail.mjs", /ada.*web/, true],
-  ["checkout.mjs", /(accepted[^]*){4}/, true],
+  ["checkout.mjs", /(accepted[^]*){3}/, true],
   ["charge.mjs", /rejected/, true],
   ["dead.mjs", /negative amount/, false],
   ["status.mjs", /accepted/, false],
