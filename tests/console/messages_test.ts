@@ -188,7 +188,7 @@ async function useMessages(
     await assertUsable(page, "result");
   });
 
-  await step("reads only a time range, as do its commands", async () => {
+  await step("finds only a time range, as do its commands", async () => {
     await open("orders");
     await button("Time range").click();
     for (const [label, id] of [["Since", 1000], ["Until", 1010]] as const) {
@@ -197,7 +197,8 @@ async function useMessages(
     }
     await assertUsable(page, "range");
     await button("Search").click();
-    await found(10, "10");
+    // A late message of the range could lie at any later offset.
+    await found(10, "2,000");
     await button("Share").click();
     const ids = Array.from({ length: 10 }, (_, at) => 1000 + at);
     assert.deepEqual(idsOf(await run(await copy("Read with curl and jq"))), ids);
