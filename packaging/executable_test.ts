@@ -234,10 +234,7 @@ executableTest("The executable signs S3 requests with AWS SDK credentials", asyn
   await Deno.writeTextFile(env.AWS_SHARED_CREDENTIALS_FILE, keys);
   const node = await startNode({ ...place, env }, [
     ...["--node-id", "1", "--data-dir", `${place.folder}/data`, "--bucket", "s3://backups"],
-    "--raft-port",
-    `${raft}`,
-    "--client-port",
-    `${client}`,
+    ...["--bootstrap", "empty", "--raft-port", `${raft}`, "--client-port", `${client}`],
   ]);
   const timer = setTimeout(() => signed.resolve(node.lines.join("\n")), START_TIMEOUT_MS);
   try {
