@@ -197,8 +197,9 @@ async function useMessages(
     }
     await assertUsable(page, "range");
     await button("Search").click();
-    // A late message of the range could lie at any later offset.
-    await found(10, "2,000");
+    // The search reads all 2,000 messages from the start of the range, as a late one could be
+    // anywhere. If it takes several pages, these skip what earlier ones have read ahead.
+    await page.getByText(/^10 found in (2,000|1,\d{3}|\d{2,3}) messages$/).waitFor();
     await button("Share").click();
     const ids = Array.from({ length: 10 }, (_, at) => 1000 + at);
     assert.deepEqual(idsOf(await run(await copy("Read with curl and jq"))), ids);
