@@ -355,6 +355,7 @@ export class Machine {
           clusterSettings: {
             "backup.interval.ms": `${shape.bucket.everyMs}`,
             "backup.retention.ms": `${shape.bucket.keepMs}`,
+            ...shape.bucket.settings,
           },
         }),
       bounds: {

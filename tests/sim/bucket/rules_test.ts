@@ -32,13 +32,14 @@ const SWEEPS = { cycleMsMax: 600, sweepEveryMs: 600 };
 interface Setting extends Partial<Topics> {
   readonly bounds?: Partial<BucketBounds>;
   readonly dateErrorMs?: number;
+  readonly clusterSettings?: Record<string, string>;
 }
 
 /** A running cluster. The same options produce the same cluster, with the same id. */
 class Play extends BackedUpSite {
   readonly own: SeededRandom = new SeededRandom("play");
 
-  constructor({ bounds, dateErrorMs = 0 }: Setting) {
+  constructor({ bounds, clusterSettings = {}, dateErrorMs = 0 }: Setting) {
     const random = new SeededRandom("rules");
     super({
       random,
@@ -48,7 +49,7 @@ class Play extends BackedUpSite {
         clockRates: [],
         keyBytes: 1e6,
         raftSnapshotEntries: 10_000,
-        bucket: { everyMs: EVERY_MS, keepMs: 600 },
+        bucket: { everyMs: EVERY_MS, keepMs: 600, settings: clusterSettings },
         bucketBounds: { cycleMsMax: NEVER_MS, sweepEveryMs: NEVER_MS, blockBytes: 300, ...bounds },
       },
     });
@@ -461,7 +462,9 @@ test(
   },
 );
 
-test("M8: data that is restored after eight days does not expire immediately", {}, async (site) => {
+test("M8: data that is restored after eight days does not expire immediately", {
+  clusterSettings: { "offsets.retention.minutes": "10080" },
+}, async (site) => {
   await site.times(6, () => site.process());
   await site.awaitRestorePoint();
   await site.restore({
