@@ -39,19 +39,22 @@ for (const user of [null, ARBITRARY_USER]) {
       await unpackImage("amd64", folder);
       // Docker initializes a new volume in the same way.
       await shell(folder, "cp -a bundle/rootfs/var/lib/walrus volume");
+      await shell(folder, "openssl rand -hex 16 | install -m 0644 /dev/stdin bundle/rootfs/secret");
+      const cli = "walrus cli --password-file /secret";
       const start = () =>
         Container.start(`${folder}/bundle`, (config) => {
           restrict(config, { source: `${folder}/volume`, destination: "/var/lib/walrus" });
+          config.process.env.push("WALRUS_CLUSTER_PASSWORD_FILE=/secret");
           if (user !== null) config.process.user = user;
         });
       await using first = await start();
       await first.waitFor(HEALTH_CHECK);
       assert.equal(await first.exec("stat -c %u /proc/1"), `${user?.uid ?? 65532}`);
-      await first.exec("walrus cli register logs; walrus cli put logs kept");
+      await first.exec(`${cli} register logs; ${cli} put logs kept`);
       assert.equal(await first.stop(), 0);
       await using second = await start();
       await second.waitFor(HEALTH_CHECK);
-      assert.equal(await second.exec("walrus cli get logs"), "kept");
+      assert.equal(await second.exec(`${cli} get logs`), "kept");
     }));
 }
 
