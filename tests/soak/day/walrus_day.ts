@@ -130,9 +130,7 @@ export async function runShortDay(
 async function startMirror({ primary, standby }: Day): Promise<void> {
   const path = `${standby.deployment.folder}/source.properties`;
   await Deno.writeTextFile(path, readerProperties(primary).join("\n"), { mode: 0o600 });
-  await standby.cli(
-    `mirror start --from ${primary.addresses} --config ${path} --acls --allow-anonymous`,
-  );
+  await standby.cli(`mirror start --from ${primary.addresses} --config ${path} --acls`);
 }
 
 /** Applications are upgraded last: the members need nodes of this release. */
