@@ -108,6 +108,18 @@ async function acceptAll(job: Job): Promise<number> {
   return count;
 }
 
+/** Stops at the last job, as the other ways do. `follow: false` would wait two seconds for more. */
+async function acceptWithClient({ client, topic, values }: Job): Promise<number> {
+  const queue = client.queue(topic, "q", { autoAccept: false });
+  let count = 0;
+  for await (const jobs of queue.batches({ maxMessages: 100 })) {
+    await Promise.all(jobs.map((job) => job.accept()));
+    count += jobs.length;
+    if (count >= values.length) break;
+  }
+  return count;
+}
+
 async function openLog({ path, stack }: Job): Promise<Walrus> {
   return stack.use(await Walrus.open({ dataDir: path }));
 }
@@ -276,10 +288,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
     ways: {
       Kafka: outOf(acceptAsShareConsumer),
       HTTP: outOf(acceptAll),
-      client: outOf(({ client, topic }) => {
-        const queue = client.queue(topic, "q", { autoAccept: true, follow: false });
-        return lengthOf(queue.batches({ maxMessages: 100 }));
-      }),
+      client: outOf(acceptWithClient),
     },
   },
   transaction: {
