@@ -271,11 +271,26 @@ export class Replica {
     this.#hasRecoveredRecords = false;
   }
 
-  /** Truncates records that are not part of the sealed segment. Call it only within `repair`. */
+  /**
+   * Truncates records that are not part of the sealed segment. Call it only within `repair`.
+   *
+   * If a full disk rejects the truncation's sync, the records are gone from the log all the same.
+   * The store persists that once it has space.
+   */
   async truncate(position: number): Promise<void> {
-    if (this.#log === undefined || this.#log.endPosition <= position) return;
-    await this.#log.truncateTail(position);
-    this.emit?.({ kind: "cut", length: position });
-    this.#durable = Math.min(this.#durable, position);
+    const log = this.#log;
+    if (log === undefined || log.endPosition <= position) return;
+    try {
+      await log.truncateTail(position);
+    } catch (error) {
+      if (log.endPosition === position) this.#recordTruncation(position, "cutUnsynced");
+      throw error;
+    }
+    this.#recordTruncation(position, "cut");
+  }
+
+  #recordTruncation(length: number, kind: "cut" | "cutUnsynced"): void {
+    this.#durable = Math.min(this.#durable, length);
+    this.emit?.({ kind, length });
   }
 }

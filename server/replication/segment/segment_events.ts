@@ -103,6 +103,8 @@ export type SegmentEventBody =
   | { kind: "takeBack"; length: number }
   /** `Learn`: the records after the sealed length were truncated. */
   | { kind: "cut"; length: number }
+  /** Like `cut`, but the sync has failed, so a crash may restore the records. */
+  | { kind: "cutUnsynced"; length: number }
   /** A corrupt replica of a sealed segment is about to be deleted and copied again. */
   | { kind: "discard" }
   /** A replica that metadata no longer assigns to this node is about to be deleted. */

@@ -119,6 +119,7 @@ function step(model: Model, event: TraceEvent): void {
     case "takeBack":
       return replica.takeBack(model, event);
     case "cut":
+    case "cutUnsynced":
       return replica.cut(model, event);
     case "discard":
       return replica.discard(model, event);

@@ -176,7 +176,7 @@ export function takeBack(model: Model, event: EventOf<"takeBack">): void {
 }
 
 /** The part of `Learn` that truncates a replica at the sealed length. */
-export function cut(model: Model, event: EventOf<"cut">): void {
+export function cut(model: Model, event: EventOf<"cut" | "cutUnsynced">): void {
   const { node, segment, replica } = placeOf(model, event, "TruncateSealed");
   need(segment.isSealedAt(node.applied), "TruncateSealed", "the node has not applied the seal");
   need(
@@ -184,6 +184,7 @@ export function cut(model: Model, event: EventOf<"cut">): void {
     "TruncateSealed",
     `the sealed length is ${segment.seal!.length}`,
   );
+  if (event.kind === "cutUnsynced") replica.ghost = Math.max(replica.ghost, replica.length);
   replica.length = Math.min(replica.length, event.length);
   replica.durable = Math.min(replica.durable, event.length);
   replica.told = Math.min(replica.told, event.length);
