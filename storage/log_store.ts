@@ -17,6 +17,7 @@ import {
   CycleLayout,
   Eraser,
   ExtentPlacer,
+  type FailStop,
   FrameAllocator,
   GroupCommit,
   isNoSpace,
@@ -85,6 +86,7 @@ import type { FoundCheckpoint, Recovered } from "./recovery/mod.ts";
 interface WalStoreOptions
   extends Omit<StoreDeps, "epoch" | "indexes" | "journaled" | "key" | "mark" | "pool" | "tails"> {
   crc: Crc32c;
+  failStop: FailStop;
   durability: FsyncPolicy;
   bootId: string;
   needsProvenEnd: (name: string) => boolean;
@@ -108,6 +110,7 @@ export class WalStore implements LogStore {
   readonly reader: LogReader;
   onDamage: LogStore["onDamage"] = null;
   readonly #deps: StoreDeps;
+  readonly #failStop: FailStop;
   /** Store-wide fields of every checkpoint. */
   readonly #identity: Pick<StoreImage, "storeId" | "salt" | "bootId" | "durability">;
   readonly #isNew: boolean;
@@ -146,7 +149,6 @@ export class WalStore implements LogStore {
       clock,
       disk,
       epoch,
-      failStop: options.failStop,
       files,
       limits,
       logger,
@@ -227,6 +229,8 @@ export class WalStore implements LogStore {
     this.#checkpoints = checkpoints;
     this.#commit = new GroupCommit(deps, { checkpoints, journal, layout, mover, recorder });
     checkpoints.commit = this.#commit;
+    this.#failStop = options.failStop;
+    this.#failStop.onBroken = (error) => this.#commit.fail(error);
     this.#eraser = new Eraser(deps, {
       checkpoints,
       cold,
@@ -251,9 +255,6 @@ export class WalStore implements LogStore {
   }
   set onStalled(listener: LogStore["onStalled"]) {
     this.#commit.onStalled = listener;
-  }
-  failIfBroken(error: unknown): void {
-    this.#deps.failStop.check(error);
   }
   observeCheckpoints(listener: (writing: Promise<void>) => void): void {
     this.#checkpointWriter.onWrite = listener;
@@ -344,8 +345,8 @@ export class WalStore implements LogStore {
     const entry = this.#logs.get(name);
     if (entry !== undefined) this.#logs.delete(name);
     await this.#deletions.finish(name, {
-      begun: entry === undefined ? null : this.#deps.failStop.watch(this.#delete(name, entry)),
-      sync: () => this.#deps.failStop.watch(this.#reserve.watch("critical", this.#commit.sync())),
+      begun: entry === undefined ? null : this.#delete(name, entry),
+      sync: () => this.#reserve.watch("critical", this.#commit.sync()),
     });
   }
 
@@ -364,7 +365,7 @@ export class WalStore implements LogStore {
   }
 
   close(): Promise<void> {
-    this.#closing ??= this.#close();
+    this.#closing ??= this.#close().finally(this.#failStop.close);
     return this.#closing;
   }
 
@@ -420,10 +421,7 @@ export class WalStore implements LogStore {
     const appended = Promise.withResolvers<number>();
     this.#reserve.watch(access, appended.promise).then(
       (position) => waiter.resolve(position),
-      (error) => {
-        this.failIfBroken(error);
-        waiter.reject(error);
-      },
+      (error) => waiter.reject(error),
     );
     return appended;
   }
@@ -459,16 +457,15 @@ export class WalStore implements LogStore {
 
   trimHead(log: LogState, position: number): Promise<void> {
     const trim = this.#withExtents(log, () => this.#findAndTrimHead(log, position));
-    return this.#deps.failStop.watch(this.#reserve.watchTrim(trim));
+    return this.#reserve.watchTrim(trim);
   }
 
   trimHeadLazily(log: LogState, position: number): Promise<void> {
-    const trim = this.#withExtents(log, () => {
+    return this.#withExtents(log, () => {
       // ⛔ A power loss may keep the trim's record, and lose unsynced records before the new start.
       const syncedPosition = Math.min(position, log.extentsSyncedPosition);
       return this.#findAndTrimHead(log, syncedPosition, { isLazy: true });
     });
-    return this.#deps.failStop.watch(trim);
   }
 
   // Internals.
@@ -857,12 +854,7 @@ class WalLog extends LogState implements Log {
     return waiter.promise;
   }
   appendFor(waiter: AppendWaiter, batch: RecordBatch): void {
-    try {
-      this.#store.append(this, batch, waiter);
-    } catch (error) {
-      this.#store.failIfBroken(error);
-      throw error;
-    }
+    this.#store.append(this, batch, waiter);
   }
   read(position: number, limits: ReadLimits): Promise<ReadResult> {
     return this.#store.reader.read(this, position, limits);
@@ -871,12 +863,7 @@ class WalLog extends LogState implements Log {
     return this.#store.reader.readFromOffset(this, offset, limits);
   }
   readTail(offset: number, limits: TailLimits): ReadResult | null {
-    try {
-      return this.#store.reader.readTail(this, offset, limits);
-    } catch (error) {
-      this.#store.failIfBroken(error);
-      throw error;
-    }
+    return this.#store.reader.readTail(this, offset, limits);
   }
   locate(from: number, to: number): Promise<LocatedFrames | null> {
     return this.#store.reader.locate(this, from, to);

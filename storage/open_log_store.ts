@@ -135,6 +135,7 @@ async function openOnce(world: LogStoreWorld, options: LogStoreOptions): Promise
   const limits = resolveLimits(options.limits);
   const files = await DataFiles.open(disk, limits);
   const deps = { ...world, logger, crc, limits, bootId };
+  const failStop = new FailStop(world);
   try {
     const { checkpoint, recovered } = await recoverAndWriteBack(files, {
       ...deps,
@@ -145,7 +146,6 @@ async function openOnce(world: LogStoreWorld, options: LogStoreOptions): Promise
     });
     const { image, report } = recovered;
     for (const name of options.markers?.(report) ?? []) addEmptyLog(image, name);
-    const failStop = new FailStop(disk);
     const store = new WalStore({
       ...deps,
       disk: failStop.disk,
@@ -170,6 +170,7 @@ async function openOnce(world: LogStoreWorld, options: LogStoreOptions): Promise
     await store.begin({ list: image.coldList, damaged, isClean: report.clean });
     return store;
   } catch (error) {
+    failStop.close();
     await files.close();
     throw error;
   }

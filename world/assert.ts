@@ -3,7 +3,7 @@
  *
  * | function | checks | effect of a failure |
  * | -------- | ------ | --------- |
- * | `assert` | an invariant of storage, Raft, metadata or replication | stops the node, even if the error is caught |
+ * | `assert` | an invariant of storage, Raft, metadata or replication | stops the node and each log store of the thread, even if the error is caught |
  * | `assertLocal`, `unreachable` | the values of one call, or the state of one connection | fails the caller |
  *
  * They are always enabled, except for those behind {@link hasSlowAssertions}.
@@ -11,8 +11,11 @@
  * @module
  */
 
-/** The type of the global event that a failed {@link assert} dispatches. */
-const BROKEN_INVARIANT = "walrus:broken-invariant";
+/** Called with a failed {@link assert}, before it is thrown. It must not throw. */
+export type InvariantListener = (error: BrokenInvariantError) => void;
+
+/** The nodes of a thread share it, because an assertion doesn't know its node. */
+const LISTENERS: Readonly<Set<InvariantListener>> = new Set();
 
 /** Counts the running simulations. It is global because a simulation can mix two builds. */
 const SIMULATIONS =
@@ -40,21 +43,19 @@ export function assert(condition: unknown, message: string): asserts condition {
 
 function brokenInvariant(message: string): AssertionError {
   const error = new BrokenInvariantError(`Invariant broken: ${message}`);
-  // Node.js, which runs the client library, has no global events.
-  globalThis.dispatchEvent?.(new CustomEvent(BROKEN_INVARIANT, { detail: error }));
+  for (const listener of LISTENERS) listener(error);
   return error;
 }
 
 /**
  * Calls `listener` whenever an {@link assert} fails in this thread, before the error is thrown.
- * `walrus serve` uses it to exit, and a simulation to fail its run.
+ * `walrus serve` uses it to exit, a log store to stop writing, and a simulation to fail its run.
  *
  * @returns a function that removes the listener.
  */
-export function onBrokenInvariant(listener: (error: AssertionError) => void): () => void {
-  const onEvent = (event: Event) => listener((event as CustomEvent<AssertionError>).detail);
-  globalThis.addEventListener(BROKEN_INVARIANT, onEvent);
-  return () => globalThis.removeEventListener(BROKEN_INVARIANT, onEvent);
+export function onBrokenInvariant(listener: InvariantListener): () => void {
+  LISTENERS.add(listener);
+  return () => LISTENERS.delete(listener);
 }
 
 /**
@@ -69,7 +70,7 @@ export function hasSlowAssertions(): boolean {
  * Like {@link onBrokenInvariant}, and enables the slow assertions until the returned function is
  * called.
  */
-export function enableSlowAssertions(listener: (error: AssertionError) => void): () => void {
+export function enableSlowAssertions(listener: InvariantListener): () => void {
   const stopListening = onBrokenInvariant(listener);
   SIMULATIONS.count++;
   return () => {

@@ -185,9 +185,6 @@ export class ColdLogs implements ColdStorage {
     try {
       if (log.cold !== null) await this.#loaded.load(log);
       await work();
-    } catch (error) {
-      this.#store.failStop.check(error);
-      throw error;
     } finally {
       log.users--;
     }
@@ -225,7 +222,6 @@ export class ColdLogs implements ColdStorage {
     try {
       await this.withExtents(log, () => Promise.resolve(this.makeWarm(log)));
     } catch (error) {
-      this.#store.failStop.check(error);
       this.makeWarm(log);
       this.#losses.total++;
       const text =
@@ -239,7 +235,7 @@ export class ColdLogs implements ColdStorage {
     if (isRewriteDue && this.#store.clock.nowMs() < this.#rewriteAtMs) {
       if (this.#isDamaged || !this.hasSealed) return undefined;
       // Skip `onWrite`, so that the failed rewrite remains the reported outcome.
-      return this.#appendSealedLogs(pause).catch(this.#store.failStop.check);
+      return this.#appendSealedLogs(pause).catch(() => {});
     }
     if (!isRewriteDue && !this.hasSealed && !this.#hasFailed) return undefined;
     const writing = (async () => {
@@ -307,7 +303,7 @@ export class ColdLogs implements ColdStorage {
    * Records a failure without failing the checkpoint, which then contains the log images itself.
    */
   async #recordOutcome(writing: Promise<void>): Promise<void> {
-    this.#hasFailed = await this.#store.failStop.watch(writing).then(() => false, () => true);
+    this.#hasFailed = await writing.then(() => false, () => true);
   }
 
   /**
@@ -325,7 +321,6 @@ export class ColdLogs implements ColdStorage {
       try {
         await retired.release();
       } catch (error) {
-        this.#store.failStop.check(error);
         this.#retired.push(retired);
         this.#store.logger.log("warn", "failed to delete an obsolete sealed-log index", {
           error: String(error),
@@ -466,7 +461,6 @@ export class ColdLogs implements ColdStorage {
       }
       this.#list = list;
     } catch (error) {
-      this.#store.failStop.check(error);
       this.#rewriteAtMs = clock.nowMs() + REWRITE_RETRY_MS;
       await list?.close();
       // No checkpoint references these files, and a full disk needs the space.

@@ -219,7 +219,12 @@ export interface Log {
    * @throws {OutOfRangeError} if there is no such range.
    */
   readCorrupt(position: number): Promise<CorruptBytes>;
-  /** Durably removes all records at or after `position`. Waits for in-flight appends. */
+  /**
+   * Durably removes all records at or after `position`. Waits for in-flight appends.
+   *
+   * @throws {DiskFullError} If `endPosition` has moved all the same, the next sync persists the
+   * truncation, and a crash before it may restore the records.
+   */
   truncateTail(position: number): Promise<void>;
   /** Durably frees the extents that lie entirely before `position`. */
   trimHead(position: number): Promise<void>;
@@ -362,10 +367,6 @@ export interface LogStore {
   drained(): Promise<void>;
   /** Resolves when `failure` is set. */
   readonly failed: Promise<Error>;
-  /**
-   * Fails the store if `error` is a failed `assert`. For callers that assert rules of their own.
-   */
-  failIfBroken(error: unknown): void;
   /**
    * Called when a commit has been in flight for more than `stallMs`. `resumed` resolves when it
    * completes.

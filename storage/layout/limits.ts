@@ -4,7 +4,7 @@
  * @module
  */
 
-import { assert } from "../../world/mod.ts";
+import { assertLocal } from "../../world/mod.ts";
 import { FRAME_HEADER_BYTES } from "./frame.ts";
 
 /** The limits of a store. All sizes are in bytes. */
@@ -237,17 +237,20 @@ export const EXTENT_SHRINK_MAX = 8;
 /** Applies overrides to {@link DEFAULT_LIMITS}, and asserts that the result is consistent. */
 export function resolveLimits(overrides: Partial<StorageLimits> = {}): StorageLimits {
   const limits = { ...DEFAULT_LIMITS, ...overrides };
-  assert(limits.fileBytesMin <= limits.fileBytesMax, "files: min ≤ max");
-  assert(limits.extentBytesMin <= limits.extentBytesMax, "extents: min ≤ max");
-  assert(limits.journalExtentBytesMin <= limits.extentBytesMax, "journal extents: min ≤ max");
-  assert(limits.extentBytesMax <= limits.fileBytesMax, "an extent must fit in a file");
-  assert(limits.extentBytesMin % EXTENT_ALIGN_BYTES === 0, "the extent size must be aligned");
-  assert(limits.fileBytesMin % EXTENT_ALIGN_BYTES === 0, "the file size must be aligned");
-  assert(limits.chunkBytes >= 4 * FRAME_HEADER_BYTES, "a staging buffer must hold a frame");
-  assert(limits.frameBytesTarget <= limits.chunkBytes, "a frame must fit in a staging buffer");
-  assert(limits.recoveryProbeBytes >= FRAME_HEADER_BYTES, "a probe must cover a frame header");
-  assert(limits.tailBufferBytes % EXTENT_ALIGN_BYTES === 0, "the tail buffer size must be aligned");
-  assert(limits.tailBufferBytes <= limits.tailCacheBytes, "the tail cache must hold a buffer");
+  assertLocal(limits.fileBytesMin <= limits.fileBytesMax, "files: min ≤ max");
+  assertLocal(limits.extentBytesMin <= limits.extentBytesMax, "extents: min ≤ max");
+  assertLocal(limits.journalExtentBytesMin <= limits.extentBytesMax, "journal extents: min ≤ max");
+  assertLocal(limits.extentBytesMax <= limits.fileBytesMax, "an extent must fit in a file");
+  assertLocal(limits.extentBytesMin % EXTENT_ALIGN_BYTES === 0, "the extent size must be aligned");
+  assertLocal(limits.fileBytesMin % EXTENT_ALIGN_BYTES === 0, "the file size must be aligned");
+  assertLocal(limits.chunkBytes >= 4 * FRAME_HEADER_BYTES, "a staging buffer must hold a frame");
+  assertLocal(limits.frameBytesTarget <= limits.chunkBytes, "a frame must fit in a staging buffer");
+  assertLocal(limits.recoveryProbeBytes >= FRAME_HEADER_BYTES, "a probe must cover a frame header");
+  assertLocal(
+    limits.tailBufferBytes % EXTENT_ALIGN_BYTES === 0,
+    "the tail buffer size must be aligned",
+  );
+  assertLocal(limits.tailBufferBytes <= limits.tailCacheBytes, "the tail cache must hold a buffer");
   return limits;
 }
 

@@ -28,8 +28,6 @@ import { StoredEntry } from "./entry.ts";
 export interface TopicHost {
   /** Frees the consumed space of all topics. Never rejects. */
   readonly trimAll: () => Promise<unknown>;
-  /** See `LogStore.failIfBroken`. */
-  readonly failIfBroken: (error: unknown) => void;
   readonly logger: Logger;
   /** Whether the store reserves space for read position updates. */
   readonly hasReserve: boolean;
@@ -218,7 +216,7 @@ export class Topic {
   }
 
   #startTrim(options: { isLazy: boolean }): Promise<void> {
-    const trim = this.#trim(options).catch(this.#host.failIfBroken);
+    const trim = this.#trim(options).catch(() => {});
     this.#trimming = trim.finally(() => this.#trimming = null);
     return this.#trimming;
   }
@@ -229,14 +227,13 @@ export class Topic {
   ): Promise<T> {
     for (let mayRetry = this.#host.hasReserve;; mayRetry = false) {
       const running = this.#readQueue.then(step);
-      this.#readQueue = running.catch(this.#host.failIfBroken);
+      this.#readQueue = running.catch(() => {});
       const result = await running;
       try {
         // Wait outside the queue, so that the next read can start before this update is durable.
         await result.moved;
         return result;
       } catch (error) {
-        this.#host.failIfBroken(error);
         if (!(error instanceof DiskFullError) || !mayRetry) throw error;
         // The rejection has released the reserve.
         await this.#host.trimAll();

@@ -212,9 +212,7 @@ export class Walrus implements AsyncDisposable {
           : { limits }),
       });
       const hasReserve = limits === undefined;
-      const failIfBroken = (error: unknown) => store.failIfBroken(error);
       const host = {
-        failIfBroken,
         hasReserve,
         logger,
         persistEvery,
@@ -333,7 +331,7 @@ export class Walrus implements AsyncDisposable {
 
   /** Waits for each log, because a rejected commit leaves the appends of other logs in flight. */
   async #trySync(): Promise<void> {
-    await Promise.all(this.#store.list().map((log) => log.sync().catch(this.#host.failIfBroken)));
+    await Promise.allSettled(this.#store.list().map((log) => log.sync()));
   }
 
   async #trim(isWanted: (topic: Topic) => boolean): Promise<void> {

@@ -48,7 +48,7 @@ class StaleRead {}
 
 /** Dependencies of a {@link LogReader}. */
 type ReaderDeps =
-  & Pick<StoreDeps, "failStop" | "indexes" | "journaled" | "key" | "limits" | "tails">
+  & Pick<StoreDeps, "indexes" | "journaled" | "key" | "limits" | "tails">
   & {
     disk: Pick<Disk, "read">;
     /** Loads a cold log's extents. Returns a promise only if that needs I/O. */
@@ -304,9 +304,6 @@ export class LogReader {
           if (!(error instanceof StaleRead)) throw error;
         }
       }
-    } catch (error) {
-      this.#store.failStop.check(error);
-      throw error;
     } finally {
       log.users--;
       if (--this.#inFlightCount === 0) this.#onIdle();

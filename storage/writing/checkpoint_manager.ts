@@ -378,7 +378,6 @@ export class CheckpointManager {
         if (this.commit.failure === null) await files.remove(file);
       };
       this.#background = this.#background.then(remove).catch((error) => {
-        this.#store.failStop.check(error);
         this.#failedRemovals.push(file);
         logger.log("warn", "failed to delete an empty data file", {
           file: file.name,
@@ -417,8 +416,7 @@ export class CheckpointManager {
         this.#growAheadAtMs = -Infinity;
       },
       // If the disk is full, the append that needs the space reports it.
-      (error) => {
-        this.#store.failStop.check(error);
+      () => {
         this.#growAheadAtMs = clock.nowMs() + GROW_AHEAD_RETRY_MS;
       },
     );
@@ -729,7 +727,7 @@ export class CheckpointManager {
   /** Never rejects. */
   async #write(active: ActiveCheckpoint): Promise<void> {
     const { checkpointWriter } = this.#options;
-    const { clock, failStop, logger, mark } = this.#store;
+    const { clock, logger, mark } = this.#store;
     // ⛔ Abort if a new journal epoch has started, because its checkpoints are newer than this one.
     const throwIfSuperseded = () => {
       if (this.#active !== active) throw new Error("checkpoint superseded by a new journal epoch");
@@ -756,7 +754,6 @@ export class CheckpointManager {
       const released = this.commit.takeReleasesBefore(active.start.serial);
       for (const range of released) this.#store.files.release(range);
     } catch (error) {
-      failStop.check(error);
       if (this.#active !== active) return;
       this.#writeFailure = error;
       // The journal since the older checkpoint is retained. No data is lost, but recovery takes

@@ -117,7 +117,7 @@ export class CheckpointWriter {
 
   #enqueue(write: () => Promise<void>): Promise<void> {
     const previousWrite = this.#writing ?? Promise.resolve();
-    const writing = this.#store.failStop.watch(previousWrite.catch(() => {}).then(write));
+    const writing = previousWrite.catch(() => {}).then(write);
     this.#writing = writing;
     const clear = () => {
       if (this.#writing === writing) this.#writing = null;
@@ -149,12 +149,11 @@ export class CheckpointWriter {
       new ByteWriter(this.#lastBytes + (this.#lastBytes >>> 1) + BUFFER_BYTES_MIN);
     this.#buffer = new WeakRef(out);
     const steps = encodeInSteps({ ...image, sequence }, { crc, logsPerStep, out });
-    const encodeStep = () => this.#store.failStop.run(() => steps.next());
-    let step = encodeStep();
+    let step = steps.next();
     // ⛔ Yield only if `pauses` is set, because only then are the logs encoded as they were when the
     // checkpoint started. Without `pauses`, their live state is encoded. Even a microtask between
     // steps could then create a log, which the checkpoint would list with an outdated `nextLogId`.
-    for (; !step.done; step = encodeStep()) if (pauses !== null) await pauses.pause();
+    for (; !step.done; step = steps.next()) if (pauses !== null) await pauses.pause();
     await pauses?.sync();
     const bytes = step.value;
     this.#lastBytes = bytes.length;

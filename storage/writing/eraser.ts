@@ -157,15 +157,13 @@ export class Eraser {
         ? erasing.finally(() => this.#checkpointForColdList())
         : erasing;
     });
-    this.#pass = pass.catch(this.#store.failStop.check);
+    this.#pass = pass.catch(() => {});
     return pass;
   }
 
   /** See `LogStore.freeJournal`. It is the first step of a pass. */
   freeJournal(): Promise<void> {
-    this.#pass = this.#pass.then(() => this.#advanceCheckpoints()).catch(
-      this.#store.failStop.check,
-    );
+    this.#pass = this.#pass.then(() => this.#advanceCheckpoints()).catch(() => {});
     return this.#pass;
   }
 
@@ -190,12 +188,10 @@ export class Eraser {
     try {
       // Erase the other ranges even if the checkpoints fail, because on a full disk that frees
       // space for them.
-      const advancing = this.#store.failStop.watch(this.#advanceCheckpoints());
-      await advancing.finally(() => this.#eraseStale());
+      await this.#advanceCheckpoints().finally(() => this.#eraseStale());
       await checkpoints.finishRemovals();
       this.#cannotReturnSpace = !this.#canPunch;
     } catch (error) {
-      this.#store.failStop.check(error);
       this.#isNeeded = true;
       this.#cannotReturnSpace = true;
       throw error;
@@ -212,7 +208,7 @@ export class Eraser {
   async #checkpointForColdList(): Promise<void> {
     const { checkpoints, cold } = this.#options;
     if (this.#stop.signal.aborted || !cold.needsCheckpoint) return;
-    await checkpoints.writeNow().catch(this.#store.failStop.check);
+    await checkpoints.writeNow().catch(() => {});
   }
 
   /**

@@ -6,33 +6,47 @@
  * means that the state in memory is wrong, and the next write could overwrite acknowledged records.
  * A node exits in that case (`onBrokenInvariant`), but a program that embeds the library does not.
  *
- * So each handler that would continue after an error, and each call that changes a log, first
- * passes the error to {@link FailStop.check}. If it is a failed assertion, two things happen:
+ * So {@link FailStop} listens to `assert` itself, instead of waiting for a handler to catch it:
  *
- * 1. The store fails, as after a failed sync. It rejects all pending and future appends.
- * 2. {@link FailStop.disk} rejects every change. This stops the tasks that are already under way,
- *    such as a cycle that waits for a new file. Reads continue.
+ * 1. Before the error is thrown, {@link FailStop.disk} starts to reject every change. This stops
+ *    the tasks that are already under way, such as a cycle that waits for a new file. Reads
+ *    continue.
+ * 2. With its next commit, or in the next turn of the event loop, the store fails as after a failed
+ *    sync. It rejects all pending and future appends.
  *
- * The files are then as after a crash, and the next start recovers them.
- *
- * The task whose assertion failed writes nothing more. Other tasks stop when the error reaches
- * `check`. That takes a microtask for each `await` in between, but no I/O.
+ * The files are then as after a crash, and the next start recovers them. An assertion doesn't know
+ * its store, so it stops each store that is open in the thread.
  *
  * @module
  */
 
-import { BrokenInvariantError, type Disk } from "../../world/mod.ts";
+import {
+  type BrokenInvariantError,
+  type Clock,
+  type Disk,
+  onBrokenInvariant,
+} from "../../world/mod.ts";
 import { storeFailure } from "../common/mod.ts";
 
-/** Owns the first failed assertion of one store. All components of the store share it. */
+/** Removes the listener of a store that was dropped without `close()`. */
+const ABANDONED: Readonly<FinalizationRegistry<() => void>> = new FinalizationRegistry((stop) =>
+  stop()
+);
+
+/** Owns the first failed assertion since one store was opened. */
 export class FailStop {
   /** The store's disk. After a failed assertion, it only reads and closes files. */
   readonly disk: Disk;
-  /** Called once, with the first failed assertion. The group commit sets it. */
+  /** Called once, with the first failed assertion. The store sets it. */
   onBroken: (error: BrokenInvariantError) => void = () => {};
+  /** Stops listening for failed assertions. */
+  readonly close: () => void = FailStop.#listen(new WeakRef(this));
+  readonly #clock: Clock;
   #broken: BrokenInvariantError | null = null;
 
-  constructor(disk: Disk) {
+  constructor({ clock, disk }: { clock: Clock; disk: Disk }) {
+    this.#clock = clock;
+    ABANDONED.register(this, this.close);
     this.disk = {
       backend: disk.backend,
       reason: disk.reason,
@@ -42,49 +56,30 @@ export class FailStop {
       read: (reads) => disk.read(reads),
       readSmall: (name, options) => disk.readSmall(name, options),
       close: () => disk.close(),
-      closeFile: (file) => this.watch(disk.closeFile(file)),
-      // The cycle passes on the errors of these two, so they need no promise for `watch`.
+      closeFile: (file) => disk.closeFile(file),
       commit: (writes, syncs) => this.#rejection() ?? disk.commit(writes, syncs),
       writeCached: (write) => this.#rejection() ?? disk.writeCached(write),
-      write: (writes) => this.#change(() => disk.write(writes)),
-      sync: (files) => this.#change(() => disk.sync(files)),
-      reload: (files) => this.#change(() => disk.reload(files)),
-      open: (name, options) => this.#change(() => disk.open(name, options)),
-      allocate: (file, sizeBytes, tail) => this.#change(() => disk.allocate(file, sizeBytes, tail)),
-      punchHole: (range) => this.#change(() => disk.punchHole(range)),
-      fillHole: (range) => this.#change(() => disk.fillHole(range)),
-      remove: (name) => this.#change(() => disk.remove(name)),
-      writeSmall: (name, bytes) => this.#change(() => disk.writeSmall(name, bytes)),
+      write: (writes) => this.#rejection() ?? disk.write(writes),
+      sync: (files) => this.#rejection() ?? disk.sync(files),
+      reload: (files) => this.#rejection() ?? disk.reload(files),
+      open: (name, options) => this.#rejection() ?? disk.open(name, options),
+      allocate: (file, bytes, tail) => this.#rejection() ?? disk.allocate(file, bytes, tail),
+      punchHole: (range) => this.#rejection() ?? disk.punchHole(range),
+      fillHole: (range) => this.#rejection() ?? disk.fillHole(range),
+      remove: (name) => this.#rejection() ?? disk.remove(name),
+      writeSmall: (name, bytes) => this.#rejection() ?? disk.writeSmall(name, bytes),
     };
   }
 
-  /** Stops the store if `error` is a failed assertion. Ignores any other error. */
-  readonly check = (error: unknown): void => {
-    if (!(error instanceof BrokenInvariantError) || this.#broken !== null) return;
-    this.#broken = error;
-    this.onBroken(error);
-  };
-
-  /** Returns `work` itself. If it rejects, {@link check} sees the error before the caller does. */
-  watch<T>(work: Promise<T>): Promise<T> {
-    work.catch(this.check);
-    return work;
-  }
-
-  /**
-   * Calls `work`, and checks what it throws. It takes a closure, so keep it off the append path.
-   */
-  run<T>(work: () => T): T {
-    try {
-      return work();
-    } catch (error) {
-      this.check(error);
-      throw error;
-    }
-  }
-
-  #change<T>(call: () => Promise<T>): Promise<T> {
-    return this.#rejection() ?? this.watch(this.run(call));
+  /** It is static, so that the listener doesn't keep the store in memory. */
+  static #listen(reference: WeakRef<FailStop>): () => void {
+    return onBrokenInvariant((error) => {
+      const failStop = reference.deref();
+      if (failStop === undefined || failStop.#broken !== null) return;
+      failStop.#broken = error;
+      // The code that has failed is in the middle of a change, and is not reentrant.
+      failStop.#clock.after(0, () => failStop.onBroken(error));
+    });
   }
 
   #rejection(): Promise<never> | null {

@@ -8,7 +8,7 @@ import {
 } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 import { SeededRandom, SimClock, SimDrive } from "../../tests/sim/world/mod.ts";
-import { BrokenInvariantError, type Disk, DiskError, sleep } from "../../world/mod.ts";
+import { assert as assertInvariant, assertLocal, type Disk, sleep } from "../../world/mod.ts";
 import { ColdBatch, ColdList } from "../cold/cold_list.ts";
 import { DataFile, DataFiles } from "../layout/mod.ts";
 import { batchOf, type LogStore, openLogStore, StoreFailedError } from "../mod.ts";
@@ -19,8 +19,8 @@ import { Cycle } from "./cycle.ts";
 import { ExtentPlacer } from "./extent_placer.ts";
 import { FailStop } from "./fail_stop.ts";
 
-/** Created without `assert`, whose event would fail the simulations that share this process. */
-const BUG = new BrokenInvariantError("Invariant broken: planted by a test");
+const BUG = /planted by a test/;
+const failAssertion = () => assertInvariant(false, "planted by a test");
 const CHANGES = [
   "allocate",
   "commit",
@@ -35,7 +35,7 @@ const CHANGES = [
 /** A method in which an assertion fails. */
 type Site = readonly [owner: { prototype: object }, method: string];
 
-/** Makes the next call of a method throw `BUG`. */
+/** Makes the next call of a method fail an assertion. */
 function plant([{ prototype }, method]: Site, onThrow: () => void = () => {}): Disposable {
   const original = Reflect.get(prototype, method);
   assert.equal(typeof original, "function", `${method} is a method`);
@@ -45,7 +45,7 @@ function plant([{ prototype }, method]: Site, onThrow: () => void = () => {}): D
   Reflect.set(prototype, method, () => {
     restore();
     onThrow();
-    throw BUG;
+    failAssertion();
   });
   return { [Symbol.dispose]: restore };
 }
@@ -119,8 +119,8 @@ for (const [name, site] of Object.entries(SITES)) {
     await clock.settle(useEverything(store, acknowledged));
     await clock.settle(sleep(clock, 2000));
     assert.ok(hasThrown, "the workload reaches the assertion");
-    assert.equal(store.failure?.cause, BUG);
-    assert.match(store.failure.message, /This is a bug/);
+    assert.match(`${store.failure?.cause}`, BUG);
+    assert.match(store.failure!.message, /This is a bug/);
     await clock.settle(store.close());
     assert.deepEqual(laterChanges, []);
 
@@ -137,32 +137,41 @@ Deno.test("Walrus stops after a failed assertion in a background trim", async ()
   await walrus.batchAppendForTopic("topic", ["one", "two"]);
   using _planted = plant([CheckpointMark, "preserve"]);
   await walrus.readNext("topic", { checkpoint: true });
-  assert.equal((await walrus.failed).cause, BUG);
+  assert.match(`${(await walrus.failed).cause}`, BUG);
   await assert.rejects(walrus.appendForTopic("topic", "three"), StoreFailedError);
   await walrus.close().catch(() => {});
 });
 
-Deno.test("FailStop rejects changes after a failed assertion, even one that is caught", async () => {
+Deno.test("FailStop rejects changes from the moment that an assertion fails", async () => {
   const changes: string[] = [];
   const disk = observed(newDrive().mount(), (method) => changes.push(method));
-  const failStop = new FailStop(withMethods(disk, { closeFile: () => Promise.reject(BUG) }));
-  const file = await failStop.disk.open("file", { create: true });
-  failStop.check(new DiskError("write", "Io", "file", "not a bug"));
+  const failStop = new FailStop({ clock: new SimClock(), disk });
+  assert.throws(() => assertLocal(false, "not an invariant"));
   await failStop.disk.writeSmall("small", Uint8Array.of(1));
-  await failStop.disk.closeFile(file).catch(() => {});
-  for (const method of CHANGES) {
-    await assert.rejects(Reflect.apply(failStop.disk[method], null, []), StoreFailedError);
-  }
+  assert.throws(failAssertion);
+  // No promise callback runs before these calls.
+  const calls = CHANGES.map((method) => Reflect.apply(failStop.disk[method], null, []));
+  await Promise.all(calls.map((call) => assert.rejects(call, StoreFailedError)));
   assert.deepEqual(changes, ["writeSmall"]);
   assert.deepEqual(await failStop.disk.readSmall("small"), Uint8Array.of(1));
 });
 
-Deno.test("LogStore.failIfBroken() fails an idle store at once, and only for a bug", async () => {
+Deno.test("A failed assertion fails an idle store, but no closed or later one", async () => {
+  const idle = await openStore(newDrive());
+  const closed = await openStore(newDrive());
+  await closed.close();
+  assert.throws(failAssertion);
+  const later = await openStore(newDrive());
+  await later.create("log").append(batchOf(new Uint8Array(1)));
+  assert.match(`${(await idle.failed).cause}`, BUG);
+  assert.deepEqual([closed.failure, later.failure], [null, null]);
+  await Promise.all([idle.close(), later.close()]);
+});
+
+Deno.test("Invalid limits of one store don't stop another", async () => {
   const store = await openStore(newDrive());
-  store.failIfBroken(new Error("not a bug"));
-  const { failure: before } = store;
-  store.failIfBroken(BUG);
-  assert.equal(before, null);
-  assert.equal(store.failure?.cause, BUG);
+  const limits = { fileBytesMin: 2 ** 20, fileBytesMax: 2 ** 19 };
+  await assert.rejects(openWalrusOn(newDrive(), { limits }), /min ≤ max/);
+  await store.create("log").append(batchOf(new Uint8Array(1)));
   await store.close();
 });

@@ -161,7 +161,6 @@ export class GroupCommit implements CommitCycles {
     // Losing the directory is as fatal as a failed sync. Later writes would succeed but be missing
     // at the next start.
     store.disk.lost.then((error) => this.fail(error));
-    store.failStop.onBroken = (error) => this.fail(error);
   }
 
   /** The cycle that new appends go to. */
@@ -288,7 +287,7 @@ export class GroupCommit implements CommitCycles {
         assert(this.#checkpoints.hasEpochStarted, "no task runs before the journal epoch starts");
         return work();
       };
-      const run = () => this.#store.failStop.watch(Promise.try(start)).then(resolve, reject);
+      const run = () => Promise.try(start).then(resolve, reject);
       this.#betweenCyclesTask = { run, reject };
       this.requestCycle();
     });
@@ -416,7 +415,6 @@ export class GroupCommit implements CommitCycles {
 
   /** Fails the store, and rejects all pending and future appends. */
   fail(cause: unknown): void {
-    this.#store.failStop.check(cause);
     if (this.failure !== null) return;
     this.failure = storeFailure(cause);
     this.stop();

@@ -57,7 +57,7 @@ export class RecordMover {
     assert(!this.isMoving, "a move starts only after the last one has finished");
     this.movedBytes = 0;
     this.wasOutOfSpace = false;
-    const moving = this.#store.failStop.watch(this.#move(logs, { bytesMax, next }));
+    const moving = this.#move(logs, { bytesMax, next });
     this.#moving = moving.then(() => null, (error) => ({ error }));
   }
 

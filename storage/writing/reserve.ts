@@ -88,8 +88,7 @@ export interface ReserveOptions {
   urgent?: { bytes: number; logs: ReadonlySet<string> };
 }
 
-interface ReserveDeps
-  extends Pick<StoreDeps, "clock" | "disk" | "failStop" | "files" | "limits" | "logger"> {
+interface ReserveDeps extends Pick<StoreDeps, "clock" | "disk" | "files" | "limits" | "logger"> {
   /** The placer of the commit cycles. */
   readonly placer: Pick<ExtentPlacer, "revocableRanges">;
 }
@@ -470,7 +469,6 @@ export class Reserve {
       if (this.#isFullLogged) this.#world.logger.log("info", "disk space is available again");
       this.#isFullLogged = false;
     } catch (error) {
-      this.#world.failStop.check(error);
       if (this.#reservedBytes === 0) await this.#world.disk.remove(RESERVE_FILE).catch(() => {});
       if (isNoSpace(error)) {
         this.#isUndersized = true;

@@ -6,7 +6,6 @@ import { type DataFiles, DEFAULT_LIMITS } from "../layout/mod.ts";
 import type { WalStore } from "../log_store.ts";
 import { openLogStore } from "../open_log_store.ts";
 import { batchOf, RecordBatchBuilder } from "../common/mod.ts";
-import { FailStop } from "./fail_stop.ts";
 import { Reserve } from "./reserve.ts";
 import { simulatedStore } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
@@ -140,7 +139,6 @@ Deno.test("Reserve.rejection() reports a full disk only if the disk is full", as
   const world = { disk: drive.mount(), clock, logger: silentLogger, files, limits: DEFAULT_LIMITS };
   const reserve = new Reserve({
     ...world,
-    failStop: new FailStop(world.disk),
     placer: { revocableRanges: () => [] },
   }, RESERVE);
   const rejection = () => reserve.rejection("other", batchOf(record));
@@ -342,7 +340,6 @@ Deno.test("Reserve.rejection() withholds no space that an undo takes back", asyn
   const reserve = new Reserve({
     clock,
     disk,
-    failStop: new FailStop(disk),
     files,
     limits: DEFAULT_LIMITS,
     logger: silentLogger,

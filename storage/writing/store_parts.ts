@@ -7,7 +7,6 @@
 import type { Clock, Disk, Logger, Random } from "../../world/mod.ts";
 import type { DataFiles, FrameIndexes, FrameKey, StorageLimits } from "../layout/mod.ts";
 import type { CheckpointMark, JournalEpoch } from "./checkpoint_mark.ts";
-import type { FailStop } from "./fail_stop.ts";
 import type { JournaledRecords } from "./journaled_records.ts";
 import type { ChunkPool } from "./staging.ts";
 import type { TailCache } from "./tail_cache.ts";
@@ -15,7 +14,6 @@ import type { TailCache } from "./tail_cache.ts";
 /** A store's injected environment and shared state. */
 export interface StoreDeps {
   readonly disk: Disk;
-  readonly failStop: FailStop;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

@@ -59,6 +59,10 @@ export async function loadBuild(name: string, root: string): Promise<Build> {
     storage: await load("storage"),
     world: await load("world"),
   };
+  // Simulations listen only to the assertions of the working tree.
+  build.world.onBrokenInvariant(({ stack }) => {
+    Promise.try(() => world.assert(false, `in the build ${name}: ${stack}`)).catch(() => {});
+  });
   // The simulated world throws the working tree's classes. The build must recognize them, or it
   // would not handle a full disk or a refused connection.
   for (const error of WORLD_ERRORS) {
