@@ -35,9 +35,8 @@ export interface ProducerDeps extends BatchSenderDeps {
 /** A new producer id, and the partitions of a topic. */
 export interface ProducerInit {
   readonly producerId: string;
-  /** Both are absent from a node of 0.6.2. */
-  readonly topicId?: string;
-  readonly hasConnectionQuota?: boolean;
+  readonly topicId: string;
+  readonly hasConnectionQuota: boolean;
   readonly partitionCount: number;
   readonly leaders: readonly (number | null)[];
 }
@@ -219,7 +218,7 @@ export class Producer {
     if (cached !== undefined && clock.nowMs() < cached.expiresMs) return cached.response;
     const metadata = { expiresMs: Infinity, response: initProducer(topic, this.#deps) };
     const onSettled = () => metadata.expiresMs = clock.nowMs() + METADATA_AGE_MS_MAX;
-    metadata.response.then(({ hasConnectionQuota = true }) => {
+    metadata.response.then(({ hasConnectionQuota }) => {
       onSettled();
       this.#deps.kafka?.allow(!hasConnectionQuota);
     }, onSettled);

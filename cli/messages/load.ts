@@ -62,7 +62,7 @@ export class Load {
   /** The last line of the overhang until it is verified, and then 0. */
   #unverifiedLine: number;
   #skippedCount = 0;
-  readonly #topicId: string | undefined;
+  readonly #topicId: string;
   #init: ProducerInit;
   #initMs: number = performance.now();
   #partitionCount: number;
@@ -181,8 +181,7 @@ export class Load {
   }
 
   #requireSameTopic(): void {
-    const { topicId = this.#topicId } = this.#init;
-    if (topicId === (this.#topicId ?? topicId)) return;
+    if (this.#init.topicId === this.#topicId) return;
     throw new FailureError(
       `The topic ${this.#options.topic} was deleted and created again, so it lacks the first lines: ` +
         "create it once more, and load all lines without --resume.",

@@ -26,7 +26,7 @@ export interface ResumePoint {
 /** What a load has stored, or may have stored, after the line of its {@link ResumePoint}. */
 export interface Overhang {
   readonly topic: string;
-  readonly topicId?: string | undefined;
+  readonly topicId: string;
   /** With `partitionCount`, it determines the partition of each line. */
   readonly seed: number;
   readonly partitionCount: number;

@@ -1,6 +1,6 @@
 /**
  * Records that the cluster has a password, so that its backup knows. The mark is an entry of the
- * cluster-wide dynamic settings, which a rollback to 0.6.2 keeps.
+ * cluster-wide dynamic settings.
  *
  * @module
  */

@@ -52,8 +52,7 @@ export async function purgeQueue(
     ? reportsAt(queue, shown)
     : requireReports(queue, null).map((report) => ({ report, offset: null }));
   const targets = all.filter(({ report }) => report.start < report.end);
-  // ⛔ All leaders agree before any changes. One of 0.6.2, which would ignore the offset, fails
-  // here.
+  // ⛔ All leaders agree before any changes.
   const counts = await mapConcurrently(
     targets,
     async ({ offset, report: { available, delayed, partition } }) =>

@@ -61,7 +61,6 @@ export const HEARTBEAT_ROUTE: Route = route("POST /v1/groups/{group}/heartbeat",
     "After 409 `unknownMember` or `fencedEpoch`, stop consuming, and join with a new id.",
   isUnstable: true,
   params: GroupPath,
-  // A header, because clients also reach older servers, which reject an unknown field.
   headers: z.object({
     "walrus-session": z.enum(["long"]).optional().describe(
       "Asks for the default session timeout of Kafka's consumers",
