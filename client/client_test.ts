@@ -14,8 +14,6 @@ import {
   UnavailableError,
   UnknownTopicError,
 } from "./errors.ts";
-import { NodeNetwork } from "./node_network.ts";
-import { startTestNode } from "../tests/helpers/test_node.ts";
 import { Bench, TIMEOUT_MS } from "../tests/helpers/client/client_bench.ts";
 import { FakeNode, LONG_TIMEOUT } from "../tests/helpers/client/mod.ts";
 
@@ -350,25 +348,4 @@ Deno.test("WalrusClient accepts timeouts that exceed the runtime's maximum timer
     await client.close();
   }
   ok(delays.length >= 4 && delays.every((delayMs) => delayMs < 2 ** 31), `${delays}`);
-});
-
-Deno.test("new WalrusClient() does no I/O, and each call tries to connect", async () => {
-  await using node = await startTestNode();
-  const real = new NodeNetwork();
-  const attempts = { count: 0, mayConnect: false };
-  const connect: NodeNetwork["connect"] = (...args) => {
-    attempts.count++;
-    return attempts.mayConnect ? real.connect(...args) : Promise.reject(new Error("refused."));
-  };
-  await using client = new WalrusClient(node.address, { network: { connect }, timeoutMs: 2000 });
-  await new Promise((resolve) => setTimeout(resolve, 10));
-  strictEqual(attempts.count, 0);
-  const failure = { name: "RequestTimeoutError", message: /refused/ };
-  const calls = [client.createTopic("t"), client.produce("t", "lost"), client.put("t", "lost")];
-  await Promise.all(calls.map((call) => rejects(call, failure)));
-  attempts.mayConnect = true;
-  await client.createTopic("t");
-  await client.produce("t", "first");
-  await client.put("t", "second");
-  deepStrictEqual((await client.offsets("t")).map((each) => each.lastStableOffset), [2]);
 });

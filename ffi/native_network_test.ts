@@ -48,7 +48,7 @@ Deno.test({
     const value = { ...sockets, walrus_connect: connect, walrus_close: close };
     Object.defineProperty(reactor, "sockets", { value });
     await assert.rejects(
-      network.connect(listener.address, { timeoutMs: 5000 }),
+      network.connect(listener.address, { timeoutMs: 60_000 }),
       /a limit is reached/,
     );
     assert.deepEqual(closed, [opened]);

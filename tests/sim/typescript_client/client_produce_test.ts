@@ -5,10 +5,11 @@ import {
   ServerError,
   UnknownTopicError,
 } from "../../../client/errors.ts";
-import { ReceivedMessage, type WalrusClient } from "../../../client/mod.ts";
+import { ReceivedMessage, WalrusClient } from "../../../client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { clientCluster, valuesOf } from "./client_cluster.ts";
 import { sendHttp } from "../clients/http_client.ts";
+import { CLIENT_PORT } from "../machine.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
@@ -220,4 +221,26 @@ Deno.test("produceMany() fails only the rejected message of overlapping batches"
       "first",
       ...messages.toSpliced(7, 1).map(({ value }) => value),
     ]);
+  }));
+
+Deno.test("new WalrusClient() does no I/O, and each call tries to connect", () =>
+  clientCluster({}, async ({ clock, machines, network }) => {
+    const attempts = { count: 0, mayConnect: false };
+    const host = network.host("other");
+    const connect: typeof host.connect = (...args) => {
+      attempts.count++;
+      return attempts.mayConnect ? host.connect(...args) : Promise.reject(new Error("refused."));
+    };
+    const options = { clock, network: { connect }, timeoutMs: 2000 };
+    await using client = new WalrusClient(`${machines[0]!.host}:${CLIENT_PORT}`, options);
+    await sleep(clock, 10);
+    assert.equal(attempts.count, 0);
+    const failure = { name: "RequestTimeoutError", message: /refused/ };
+    const calls = [client.createTopic("u"), client.produce("u", "lost"), client.put("u", "lost")];
+    await Promise.all(calls.map((call) => assert.rejects(call, failure)));
+    attempts.mayConnect = true;
+    await client.createTopic("u");
+    await client.produce("u", "first");
+    await client.put("u", "second");
+    assert.deepEqual((await client.offsets("u")).map((each) => each.lastStableOffset), [2]);
   }));
