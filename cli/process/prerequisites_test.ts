@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { DENO_CHECKED } from "../../world/real/ciphertext_stream.ts";
 import { DENO_PINNED, whyUnsupportedDeno, whyUnsupportedSystem } from "./prerequisites.ts";
 
 Deno.test("whyUnsupportedDeno() names the required version only for older ones", () => {
@@ -13,4 +14,12 @@ Deno.test("whyUnsupportedDeno() names the required version only for older ones",
 Deno.test("whyUnsupportedSystem() recommends WSL on Windows", () => {
   assert.match(whyUnsupportedSystem("windows")!, /WSL/);
   assert.equal(whyUnsupportedSystem("darwin"), null);
+});
+
+Deno.test("The runtime's internals were checked against the pinned Deno", () => {
+  assert.equal(
+    DENO_CHECKED,
+    DENO_PINNED,
+    'follow "Upgrade Deno" in docs/internals/dependencies.md',
+  );
 });

@@ -40,7 +40,7 @@ export async function serveConversions(): Promise<void> {
   // If the host runs out of memory, Linux then kills this process instead of the node.
   await Deno.writeTextFile("/proc/self/oom_score_adj", "1000").catch(() => {});
   const collectGarbage = exposeCollector();
-  // ⛔ In a compiled program, `import()` reads any file without asking for a permission.
+  // The kernel enforces this limit, also if the runtime misses a permission check.
   forbidOpeningFiles();
   revokePermissions();
   const converter = new Converter(() => performance.now());

@@ -131,7 +131,8 @@ export async function makeChains(folder: string): Promise<Chains> {
     },
     "self-signed": { ...decoy, advice: /trusted CA/ },
     "pinned, but expired": { ...pins.expired, advice: /Renew/ },
-    "pinned version 1, without its key": { ...pins.old, key: decoy.key, advice: /version 3/ },
+    // Before Deno 2.9.8, `node:tls` accepts this certificate from a server that lacks its key.
+    "pinned, but version 1": { ...pins.old, advice: /version 3/ },
     "a CA that a pinned one has signed": {
       ...await issuer.issue(pins.valid, [CA, NAME]),
       advice: /CA:FALSE/,

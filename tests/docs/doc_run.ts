@@ -7,6 +7,7 @@
 
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
+import { DENO_PINNED } from "../../cli/process/prerequisites.ts";
 import { readSourceTree } from "../lint_rules/mod.ts";
 import { blocksOf, type DocBlock } from "./doc_blocks.ts";
 import { NOTES, scriptOf } from "./doc_script.ts";
@@ -99,7 +100,7 @@ function ownPrograms(repository: string, executable: string | null): Record<stri
   const source = `${deno} run -q -A --config ${repository}/deno.json ${repository}/main.ts`;
   return {
     deno: `exec ${deno} "$@"`,
-    npx: `[ "$1 $2" = "-y deno@${Deno.version.deno}" ] || exit 97\nshift 2\nexec ${deno} "$@"`,
+    npx: `[ "$1 $2" = "-y deno@${DENO_PINNED}" ] || exit 97\nshift 2\nexec ${deno} "$@"`,
     walrus: `exec ${executable ?? source} "$@"`,
   };
 }

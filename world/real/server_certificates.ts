@@ -2,9 +2,9 @@
  * Tells the TLS library which servers to trust, and explains its refusals. It validates no chain
  * itself.
  *
- * ⛔ On Deno, only `fetch`, `Deno.startTls` and `Deno.connectTls` may validate a server. If the
- * `node:tls` of Deno 2.9 can't parse a certificate, it compares only the names of the issuers. It
- * also misreads lists of host names.
+ * ⛔ On Deno, only `fetch`, `Deno.startTls` and `Deno.connectTls` may validate a server. Its
+ * `node:tls` misreads lists of host names: it takes `URI:a, DNS:b` for two names, also if that is
+ * one URI. Before Deno 2.9.8, which the client supports, it also accepts forged chains.
  *
  * @module
  */
@@ -107,7 +107,10 @@ export function tolerateMalformedChains(socket: Pick<TLSSocket, "getPeerCertific
   if (original.name !== getOrEmpty.name) Object.assign(socket, { getPeerCertificate: getOrEmpty });
 }
 
-/** ⛔ For any other certificate, `node:tls` doesn't verify that the server has the key. */
+/**
+ * ⛔ For any other certificate, the `node:tls` of a Deno before 2.9.8 doesn't verify that the server
+ * has the key.
+ */
 function isParsedByLibrary(cert: string): boolean {
   const key = generateKeyPairSync("ed25519").privateKey.export({ type: "pkcs8", format: "pem" });
   try {
