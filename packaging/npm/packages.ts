@@ -5,6 +5,7 @@
  * @module
  */
 
+import { readdirSync } from "node:fs";
 import { cp, rm } from "node:fs/promises";
 import { resolve } from "node:path";
 import { commitOfSource, VERSION } from "../../cli/common/version.ts";
@@ -15,6 +16,7 @@ import { makeNotice } from "../notice.ts";
 import { bundleProgram } from "../program_bundle.ts";
 import { DENO_PINNED, DIST, mustRun, ROOT } from "../tools.ts";
 import { addCommonJs } from "./common_js.ts";
+import { transpileLibrary } from "./transpile.ts";
 
 /** Name of the package with the client and the embedded log. */
 export const LIBRARY_PACKAGE: string = config.name;
@@ -98,18 +100,17 @@ function repositoryField(): { repository?: { type: string; url: string } } {
   return server && name ? { repository: { type: "git", url: `git+${server}/${name}.git` } } : {};
 }
 
-async function stageLibrary(): Promise<{ name: string }> {
-  const transpiled = `${DIST}/build/library.tgz`;
-  await mustRun(Deno.execPath(), {
-    args: ["pack", "--allow-dirty", "--no-source-maps", "--output", transpiled],
-    timeoutMs: TIMEOUT_MS,
-  });
-  await inStaging("tar", ["-xzf", transpiled, "--strip-components=1"]);
+async function stageLibrary() {
+  await transpileLibrary(STAGING);
+  const shimSources = readdirSync(`${ROOT}ffi`).filter((name) => name.endsWith(".c"));
+  for (const path of ["CHANGELOG.md", ...shimSources.map((name) => `ffi/${name}`)]) {
+    await Deno.copyFile(ROOT + path, `${STAGING}/${path}`);
+  }
   await Deno.copyFile(`${FILES}/polyfills.js`, `${STAGING}/polyfills.js`);
   const entry = `${STAGING}/mod.js`;
   await Deno.writeTextFile(entry, `import "./polyfills.js";\n${await Deno.readTextFile(entry)}`);
   return {
-    ...JSON.parse(await Deno.readTextFile(`${STAGING}/package.json`)),
+    name: LIBRARY_PACKAGE,
     description: "The Walrus client and embedded log, for Node.js and Deno",
     ...await addCommonJs(STAGING),
     // See `world/real/node_ffi.ts`.
