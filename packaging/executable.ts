@@ -50,6 +50,7 @@ export interface BuildOptions {
 export async function buildExecutable(options: BuildOptions = {}): Promise<BuiltExecutable> {
   mustBeLinux();
   const form = options.form ?? configuredForm();
+  mustBePinnedDeno();
   return await exclusively(() => build({ ...options, form }));
 }
 
@@ -58,6 +59,7 @@ export async function buildExecutable(options: BuildOptions = {}): Promise<Built
  */
 export async function buildUnpacked(target: Target, root: string): Promise<void> {
   mustBeLinux();
+  mustBePinnedDeno();
   await exclusively(async () => {
     const program = await bundleProgram({ form: "image", commit: await commitOfSource() });
     await buildUnpackedForm(
@@ -69,7 +71,6 @@ export async function buildUnpacked(target: Target, root: string): Promise<void>
 
 /** Runs a build that uses `dist/build`. Calls must not be nested. */
 export async function exclusively<T>(work: () => Promise<T>): Promise<T> {
-  mustBePinnedDeno();
   await Deno.mkdir(DIST, { recursive: true });
   // Builds share `dist/build`, so a lock serializes them. Tests may build while CI runs
   // `deno task compile`.
@@ -141,6 +142,7 @@ function mustBeLinux(): void {
   }
 }
 
+/** The executable and the image contain the runtime that builds them. */
 function mustBePinnedDeno(): void {
   if (Deno.version.deno !== DENO_PINNED) {
     throw new BuildError(
