@@ -112,6 +112,11 @@ function findCommand(): string[] {
   const runtime = isDeno ? [process.execPath, "run", "-q", "-A"] : [process.execPath];
   const main = fileURLToPath(new URL("../main.ts", url));
   if (isDeno && existsSync(new URL("../raft/mod.ts", url))) return [...runtime, main];
+  // An install from Git has the server beside the ES modules, and so above the CommonJS build.
+  for (const folder of ["..", "../.."]) {
+    const launcher = fileURLToPath(new URL(`${folder}/walrus_server/launcher.js`, url));
+    if (existsSync(launcher)) return [...runtime, launcher];
+  }
   try {
     return [...runtime, createRequire(url).resolve("@walrus/server/launcher.js")];
   } catch {

@@ -1,6 +1,6 @@
 /**
  * `deno task npm`: builds the npm packages into `dist/npm`, without the tools of a release. With
- * `--git`, it is the `prepare` script of `package.json`.
+ * `--git`, it builds for `prepare.js`.
  *
  * @module
  */

@@ -47,18 +47,23 @@ export function buildLibraryPackage(outputDir: string): Promise<string> {
 }
 
 /**
- * Builds both packages into `dist/git`, where the repository's `package.json` expects them. npm
- * runs this when it installs from a Git URL. The server lies where the library's `startWalrus`
- * finds it. That file lists `deno` as optional, because Deno would otherwise download that package
- * for each clone.
+ * Builds both packages into `dist/git`, where the repository's `package.json` expects them. The
+ * server lies where the library's `startWalrus` finds it. That file lists `deno` as optional,
+ * because Deno would otherwise download that package for each clone.
  */
 export function buildForGitInstall(shims: Shims): Promise<void> {
   return exclusively(async () => {
+    // npm and pnpm ask for this build twice in one install.
+    const stamp = `${DIST}/git/COMMIT`;
+    const commit = await commitOfSource();
+    const built = await Deno.readTextFile(stamp).catch(() => null);
+    if (built === commit && !commit.endsWith("+changes")) return;
     await rm(`${DIST}/git`, { recursive: true, force: true });
     await stageWith(stageLibrary);
     await cp(STAGING, `${DIST}/git`, { recursive: true });
     await stageWith(() => stageServer(shims));
-    await cp(STAGING, `${DIST}/git/node_modules/${SERVER_PACKAGE}`, { recursive: true });
+    await cp(STAGING, `${DIST}/git/walrus_server`, { recursive: true });
+    await Deno.writeTextFile(stamp, commit);
   });
 }
 
@@ -133,6 +138,8 @@ async function stageServer(shims: Shims) {
     name: SERVER_PACKAGE,
     description: "The Walrus server, a Kafka-compatible log, for development and tests",
     bin: { walrus: "launcher.js" },
+    // Yarn would keep the package in a ZIP file, which Deno can't read.
+    preferUnplugged: true,
     dependencies: { deno: DENO_PINNED },
   };
 }

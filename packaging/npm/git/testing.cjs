@@ -1,0 +1,6 @@
+require("./require_build.cjs");
+module.exports = require("../../../dist/git/cjs/client/testing.js");
+
+// Node.js reads the names for `import` from this text, before it runs the file.
+// deno-lint-ignore no-constant-condition
+if (false) module.exports = { startWalrus };
