@@ -11,6 +11,7 @@ import { whyUnsupportedDeno, whyUnsupportedSystem } from "./process/prerequisite
 import type { ProgramOptions } from "./program.ts";
 import { VERSION } from "./common/version.ts";
 import { maybeRestartWithV8Flags } from "./process/v8_flags.ts";
+import { watchWrapper } from "./process/wrapper_watch.ts";
 import { SANDBOX_COMMAND, workerInSource } from "./workers/mod.ts";
 
 /**
@@ -38,6 +39,7 @@ export async function start(
     return 0;
   }
   if (args[0] === "serve") maybeRestartWithV8Flags();
+  await watchWrapper();
   // ⛔ Empty the runtime's store of public root CAs. Otherwise a certificate from a public CA would
   // be accepted as a node's. Emptying works only before the first use of TLS, and the compiled
   // executable can't detect an earlier use. So it empties the store before importing the program.

@@ -12,6 +12,7 @@
 
 import { releaseHeldSignals } from "../../ffi/held_signals.ts";
 import { EXIT } from "../common/mod.ts";
+import { unwatchWrapper } from "./wrapper_watch.ts";
 
 /** Set by the launcher if it has blocked signals until this process installs its handlers. */
 const SIGNALS_BLOCKED_VARIABLE = "WALRUS_SIGNALS_HELD";
@@ -46,6 +47,7 @@ export class ProcessSignals {
       Deno.addSignalListener(signal, () => {
         if (performance.now() - this.#stoppedMs < DUPLICATE_SIGNAL_MS) return;
         if (this.#stop.signal.aborted) this.#kill(`received a second signal (${signal})`);
+        unwatchWrapper();
         this.#stop.abort(new StopRequest(signal));
         this.#stoppedMs = performance.now();
         const reason = `shutdown timed out after ${stopMsMax / 1000} s; the disk may be stalled`;
