@@ -11,7 +11,7 @@ import { mustRun, ROOT } from "../../packaging/tools.ts";
 import { until } from "../cluster/load.ts";
 import { blocksOf, type DocBlock } from "../docs/doc_blocks.ts";
 
-const TIMEOUT_MS = 180_000;
+const TIMEOUT_MS = 600_000;
 
 /** Returns the fenced blocks of a page. */
 export function blocksIn(page: string): DocBlock[] {

@@ -49,6 +49,7 @@ export const PART_MINUTES_MAX = 20;
 
 /** A directory that contains only `deno`. */
 const ONLY_DENO = `${ROOT}.cache/only-deno`;
+const NEWEST_DENO = "npx -y deno@latest";
 /** The planted bugs are divided among this many parts. */
 const BUG_PARTS = 2;
 /** The simulations that other parts than `seeds` run. */
@@ -187,9 +188,13 @@ export const PARTS: Readonly<Record<string, Part>> = {
     summary: "the npm packages, installed in an empty project",
     phases: files(
       ...clusterFiles("test_launcher"),
-      ...["git_install", "heap", "library", "module_systems", "newcomer", "packages"]
+      ...["heap", "library", "module_systems", "newcomer", "npx", "packages"]
         .map((name) => `tests/npm/${name}_test.ts`),
     ),
+  },
+  installs: {
+    summary: "the installs from Git and from the packages, with npm, pnpm, Yarn and Bun",
+    phases: files("tests/npm/installs_test.ts"),
   },
   executable: {
     summary: "the executable, the demo and the benchmark tool",
@@ -281,6 +286,17 @@ export const PARTS: Readonly<Record<string, Part>> = {
       })),
     )],
     expectsSkips: true,
+  },
+  "newest-deno": {
+    summary: "README's tests and the cluster tests, on the registry's newest Deno",
+    whyNot: () => whySetupFails(`${NEWEST_DENO} --version`),
+    phases: () => [oneByOne(
+      ...["test", "test:cluster"].map((task): Step => ({
+        name: `${NEWEST_DENO} task ${task}`,
+        args: ["task", "--eval", `${NEWEST_DENO} task ${task}`],
+        report: "json",
+      })),
+    )],
   },
   tlc: {
     summary: "TLC on all TLA+ models, except the large ones",
