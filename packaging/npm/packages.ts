@@ -5,6 +5,7 @@
  * @module
  */
 
+import { readdirSync } from "node:fs";
 import { cp, rm } from "node:fs/promises";
 import { resolve } from "node:path";
 import { commitOfSource, VERSION } from "../../cli/common/version.ts";
@@ -15,6 +16,7 @@ import { makeNotice } from "../notice.ts";
 import { bundleProgram } from "../program_bundle.ts";
 import { DENO_PINNED, DIST, mustRun, ROOT } from "../tools.ts";
 import { addCommonJs } from "./common_js.ts";
+import { transpileLibrary } from "./transpile.ts";
 
 /** Name of the package with the client and the embedded log. */
 export const LIBRARY_PACKAGE: string = config.name;
@@ -45,18 +47,23 @@ export function buildLibraryPackage(outputDir: string): Promise<string> {
 }
 
 /**
- * Builds both packages into `dist/git`, where the repository's `package.json` expects them. npm
- * runs this when it installs from a Git URL. The server lies where the library's `startWalrus`
- * finds it. That file lists `deno` as optional, because Deno would otherwise download that package
- * for each clone.
+ * Builds both packages into `dist/git`, where the repository's `package.json` expects them. The
+ * server lies where the library's `startWalrus` finds it. That file lists `deno` as optional,
+ * because Deno would otherwise download that package for each clone.
  */
 export function buildForGitInstall(shims: Shims): Promise<void> {
   return exclusively(async () => {
+    // npm and pnpm ask for this build twice in one install.
+    const stamp = `${DIST}/git/COMMIT`;
+    const commit = await commitOfSource();
+    const built = await Deno.readTextFile(stamp).catch(() => null);
+    if (built === commit && !commit.endsWith("+changes")) return;
     await rm(`${DIST}/git`, { recursive: true, force: true });
     await stageWith(stageLibrary);
     await cp(STAGING, `${DIST}/git`, { recursive: true });
     await stageWith(() => stageServer(shims));
-    await cp(STAGING, `${DIST}/git/node_modules/${SERVER_PACKAGE}`, { recursive: true });
+    await cp(STAGING, `${DIST}/git/walrus_server`, { recursive: true });
+    await Deno.writeTextFile(stamp, commit);
   });
 }
 
@@ -98,18 +105,17 @@ function repositoryField(): { repository?: { type: string; url: string } } {
   return server && name ? { repository: { type: "git", url: `git+${server}/${name}.git` } } : {};
 }
 
-async function stageLibrary(): Promise<{ name: string }> {
-  const transpiled = `${DIST}/build/library.tgz`;
-  await mustRun(Deno.execPath(), {
-    args: ["pack", "--allow-dirty", "--no-source-maps", "--output", transpiled],
-    timeoutMs: TIMEOUT_MS,
-  });
-  await inStaging("tar", ["-xzf", transpiled, "--strip-components=1"]);
+async function stageLibrary() {
+  await transpileLibrary(STAGING);
+  const shimSources = readdirSync(`${ROOT}ffi`).filter((name) => name.endsWith(".c"));
+  for (const path of ["CHANGELOG.md", ...shimSources.map((name) => `ffi/${name}`)]) {
+    await Deno.copyFile(ROOT + path, `${STAGING}/${path}`);
+  }
   await Deno.copyFile(`${FILES}/polyfills.js`, `${STAGING}/polyfills.js`);
   const entry = `${STAGING}/mod.js`;
   await Deno.writeTextFile(entry, `import "./polyfills.js";\n${await Deno.readTextFile(entry)}`);
   return {
-    ...JSON.parse(await Deno.readTextFile(`${STAGING}/package.json`)),
+    name: LIBRARY_PACKAGE,
     description: "The Walrus client and embedded log, for Node.js and Deno",
     ...await addCommonJs(STAGING),
     // See `world/real/node_ffi.ts`.
@@ -132,6 +138,8 @@ async function stageServer(shims: Shims) {
     name: SERVER_PACKAGE,
     description: "The Walrus server, a Kafka-compatible log, for development and tests",
     bin: { walrus: "launcher.js" },
+    // Yarn would keep the package in a ZIP file, which Deno can't read.
+    preferUnplugged: true,
     dependencies: { deno: DENO_PINNED },
   };
 }
