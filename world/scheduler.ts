@@ -103,8 +103,7 @@ const LANES = {
   encode: {},
   // The queue for decompression and record scans, where one batch can take many milliseconds. If it
   // exceeds its budget, it pauses for as long as the excess, so that appends, which need several
-  // event loop turns, aren't slowed. (A multi-line doc comment here makes `deno pack` emit an
-  // invalid declaration.)
+  // event loop turns, aren't slowed.
   decompress: { budgetMs: 8, pauseFactor: 1, allocates: true },
   /** Copies of large messages. After each one, other work gets equal time. */
   copy: { budgetMs: 0, pauseFactor: 1, allocates: true },

@@ -186,7 +186,10 @@ Deno.test("put refuses to repeat unconfirmed batches that the nodes may have for
       checksum: 0,
       storedCount: 0,
     };
-    const old = encodeResumePoint({ line: 0, overhang: { ...overhang, partitions, timeMs: 0 } });
+    const old = encodeResumePoint({
+      line: 0,
+      overhang: { ...overhang, topicId: "", partitions, timeMs: 0 },
+    });
     const { error } = await cli(`put t --resume ${old}`, "\n");
     assert.match(error, /may store them twice/);
     assert.deepEqual(decodeResumePoint(adviceOf(error).split(" ")[1]!).overhang?.partitions, [[
