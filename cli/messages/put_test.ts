@@ -180,16 +180,14 @@ Deno.test("put refuses to repeat unconfirmed batches that the nodes may have for
     const partitions = [[0, 0, ["7", 0, 0, [1]]]] as const;
     const overhang = {
       topic: "t",
+      topicId: (await client.offsets("t"))[0]!.topicId,
       seed: 0,
       partitionCount: 1,
       lastLine: 1,
       checksum: 0,
       storedCount: 0,
     };
-    const old = encodeResumePoint({
-      line: 0,
-      overhang: { ...overhang, topicId: "", partitions, timeMs: 0 },
-    });
+    const old = encodeResumePoint({ line: 0, overhang: { ...overhang, partitions, timeMs: 0 } });
     const { error } = await cli(`put t --resume ${old}`, "\n");
     assert.match(error, /may store them twice/);
     assert.deepEqual(decodeResumePoint(adviceOf(error).split(" ")[1]!).overhang?.partitions, [[
