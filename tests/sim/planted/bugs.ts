@@ -332,8 +332,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a replica truncates records beyond the sealed length",
     edits: [{
       file: "server/replication/follower/replica.ts",
-      from: "if (this.#log === undefined || this.#log.endPosition <= position) return;",
-      to: "if (this.#log === undefined || this.#log.endPosition >= 0) return;",
+      from: "if (log === undefined || log.endPosition <= position) return;",
+      to: "if (log === undefined || log.endPosition >= 0) return;",
     }],
     scenario: "laggingReplicas",
     outside: "always",

@@ -50,7 +50,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "violated invariant",
   ], {
     file: "world/assert.ts",
-    from: "globalThis.dispatchEvent?.(new CustomEvent(BROKEN_INVARIANT, { detail: error }));",
+    from: "for (const listener of LISTENERS) listener(error);",
     to: "",
   }),
   tableEndsAtStableOffset: tested("KL1: a key index reads past the last stable offset", [

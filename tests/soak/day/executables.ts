@@ -6,7 +6,7 @@
 
 import { existsSync } from "node:fs";
 import { relative } from "node:path";
-import { fileURLToPath } from "node:url";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { runProgram } from "../../processes.ts";
 import { exportLastRelease, WORKING_TREE } from "../../compatibility/builds.ts";
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
@@ -37,7 +37,9 @@ export function buildWorkingTree(folder: string, edits: readonly Edit[] = []): P
   return compile(to);
 }
 
+/** Each release builds only with the Deno that it pins. */
 async function compile(root: string): Promise<string> {
-  await runProgram("env", ["-C", root, Deno.execPath(), "task", "compile"]);
+  const { DENO_PINNED } = await import(pathToFileURL(`${root}/cli/process/prerequisites.ts`).href);
+  await runProgram("env", ["-C", root, "npx", "-y", `deno@${DENO_PINNED}`, "task", "compile"]);
   return `${root}/dist/walrus`;
 }
