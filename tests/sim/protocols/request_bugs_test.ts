@@ -119,6 +119,9 @@ Deno.test("A violated invariant fails a simulation, even if the request catches 
     });
   };
   await (await cluster.connectKafka(cluster.leader.host)).offsets("t");
-  assert.match(cluster.failures.pop()!, /Invariant broken: planted/);
+  // The log stores of this thread then report it too.
+  const failures = cluster.failures.splice(0);
+  assert.match(failures[0]!, /^uncaught: .*Invariant broken: planted/);
+  assert.ok(failures.every((failure) => failure.includes(PLANTED_INVARIANT)), `${failures}`);
   cluster.finish();
 });
