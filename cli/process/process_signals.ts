@@ -12,7 +12,7 @@
 
 import { releaseHeldSignals } from "../../ffi/held_signals.ts";
 import { EXIT } from "../common/mod.ts";
-import { unwatchWrapper } from "./wrapper_watch.ts";
+import { onHangup, unwatchWrapper } from "./wrapper_watch.ts";
 
 /** Set by the launcher if it has blocked signals until this process installs its handlers. */
 const SIGNALS_BLOCKED_VARIABLE = "WALRUS_SIGNALS_HELD";
@@ -56,6 +56,7 @@ export class ProcessSignals {
     }
     if (isWindows) return;
     Deno.addSignalListener("SIGHUP", () => {
+      onHangup();
       if (this.#reload === null) this.#isReloadDue = true;
       else this.#reload();
     });

@@ -14,6 +14,8 @@
  */
 
 const POLL_MS = 200;
+/** A wrapper that ends this soon after a SIGHUP has ended because of it. */
+const HANGUP_MS = 2000;
 /** Set by packaging/npm/files/launcher.js. */
 const LAUNCHER_VARIABLE = "WALRUS_LAUNCHER_PID";
 
@@ -35,12 +37,17 @@ export async function watchWrapper(): Promise<void> {
   // The launcher gives a node its own process group, so the search starts at the launcher.
   const child = isUnderNpx() ? await findChildOfNpx(launcher || Deno.pid).catch(() => null) : null;
   if (launcher === 0 && child === null) return;
+  let hangupMs = -Infinity;
+  let endedPolls = 0;
+  watch.signal.addEventListener("hangup", () => hangupMs = performance.now());
   const timer = setInterval(async () => {
     const hasEnded = (launcher !== 0 && Deno.ppid !== launcher) ||
       (child !== null && await hasLostParent(child));
     if (!hasEnded || watch.signal.aborted) return;
+    // A SIGHUP may still be on its way, so the next poll decides.
+    if (++endedPolls < 2) return;
     watch.abort();
-    Deno.kill(Deno.pid, "SIGTERM");
+    if (performance.now() - hangupMs > HANGUP_MS) Deno.kill(Deno.pid, "SIGTERM");
   }, POLL_MS);
   watch.signal.addEventListener("abort", () => clearInterval(timer));
   Deno.unrefTimer(timer);
@@ -49,6 +56,14 @@ export async function watchWrapper(): Promise<void> {
 /** Call this when a shutdown starts. A second signal would force an exit. */
 export function unwatchWrapper(): void {
   watch.abort();
+}
+
+/**
+ * Call this for SIGHUP. A closed terminal sends it to npx too, which ends even under `nohup`. The
+ * node then keeps running, as it does without npx.
+ */
+export function onHangup(): void {
+  watch.signal.dispatchEvent(new Event("hangup"));
 }
 
 /** Other commands of npx, such as a process manager, may start a node that must outlive them. */

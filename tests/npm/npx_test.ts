@@ -30,7 +30,7 @@ for (const [name, command] of [["npx", NPX_SERVE], ["deno task", SERVE]]) {
   Deno.test(`A node outlives the shell of nohup ${name}`, async () => {
     await using shell = clone.start(`bash -c 'nohup ${command} & wait'`);
     const address = await shell.waitFor(READY);
-    Deno.kill(shell.pid, "SIGHUP");
+    Deno.kill(-shell.pid, "SIGHUP"); // A closed terminal signals the whole job.
     await assertSurvives(address);
     Deno.kill(-shell.pid, "SIGINT");
     await shell.ended();
