@@ -27,13 +27,16 @@ export function isPlain(value: unknown): value is object {
 }
 
 /**
- * Like `JSON.stringify`, but writes a `bigint` as digits.
+ * Like `JSON.stringify`, but writes a `bigint` as digits. It writes a `number` beyond ±(2^53 − 1)
+ * with an exponent, so that {@link decodeJson} returns a `number` for it.
  * @throws {TypeError} with the path of a part that JSON would drop or change, or for a cycle.
  */
 export function encodeJson(value: unknown): string {
-  const walk = { hasBigInt: false, path: [] };
+  const walk = { hasLargeNumber: false, path: [] };
   const problem = problemOf(value, walk);
-  if (problem === null) return walk.hasBigInt ? withBigInts(value)! : JSON.stringify(value);
+  if (problem === null) {
+    return walk.hasLargeNumber ? withLargeNumbers(value)! : JSON.stringify(value);
+  }
   const path = walk.path.map((key) => typeof key === "number" ? `[${key}]` : `.${key}`);
   const place = path.slice(0, 20).join("");
   throw new TypeError(
@@ -49,14 +52,19 @@ const DEPTH_MAX = 2000;
  */
 function problemOf(
   value: unknown,
-  walk: { hasBigInt: boolean; path: (string | number)[] },
+  walk: { hasLargeNumber: boolean; path: (string | number)[] },
 ): string | null {
   if (typeof value === "string" || typeof value === "boolean" || value === null) return null;
-  if (typeof value === "number") return Number.isFinite(value) ? null : `${value}`;
+  if (typeof value === "number") {
+    walk.hasLargeNumber ||= isUnsafeNumber(value);
+    return Number.isFinite(value) ? null : `${value}`;
+  }
+  // A `Buffer` has a `toJSON`, whose result is another kind of value.
+  if (ArrayBuffer.isView(value)) return `an instance of ${value.constructor.name}`;
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? "an invalid Date" : null;
   const shown = shownValue(value);
   if (typeof shown === "bigint") {
-    walk.hasBigInt = true;
+    walk.hasLargeNumber = true;
     return null;
   }
   if (typeof shown !== "object" || shown === null) {
@@ -89,19 +97,24 @@ function isInstance(object: object): boolean {
   return prototype !== null && Object.getPrototypeOf(prototype) !== null;
 }
 
+function isUnsafeNumber(value: number): boolean {
+  return Math.abs(value) > Number.MAX_SAFE_INTEGER;
+}
+
 function shownValue(value: unknown): unknown {
   const { toJSON } = (value ?? {}) as { toJSON?: unknown };
   return typeof toJSON === "function" ? toJSON.call(value) : value;
 }
 
-function withBigInts(value: unknown): string | undefined {
+function withLargeNumbers(value: unknown): string | undefined {
   const shown = shownValue(value);
   if (typeof shown === "bigint") return `${shown}`;
-  if (Array.isArray(shown)) return `[${shown.map(withBigInts)}]`;
+  if (typeof shown === "number" && isUnsafeNumber(shown)) return shown.toExponential();
+  if (Array.isArray(shown)) return `[${shown.map(withLargeNumbers)}]`;
   const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean };
   if (!isPlain(shown) || isRawJSON?.(shown)) return JSON.stringify(shown);
   const members = Object.entries(shown).filter(([, part]) => part !== undefined)
-    .map(([key, part]) => `${JSON.stringify(key)}:${withBigInts(part)}`);
+    .map(([key, part]) => `${JSON.stringify(key)}:${withLargeNumbers(part)}`);
   return `{${members}}`;
 }
 

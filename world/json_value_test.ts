@@ -73,3 +73,19 @@ Deno.test("encodeJson() refuses what JSON would drop, with its path", () => {
   assert.equal(encodeJson(value), `{${members}}`);
   assert.equal(encodeJson({ ...value, id: 1n }), `{${members},"id":1}`);
 });
+
+Deno.test("A large number stays a number, and a Buffer is refused", () => {
+  const value = {
+    timeNs: 1.8e18,
+    power: -(2 ** 63),
+    huge: 1e300,
+    safe: 2 ** 53 - 1,
+    id: 2n ** 63n,
+  };
+  assert.deepEqual(decodeJson(new TextEncoder().encode(encodeJson(value))), value);
+  assert.equal(encodeJson([1e18]), "[1e+18]");
+  assert.throws(
+    () => encodeJson({ bytes: Buffer.from("a") }),
+    /value.bytes is an instance of Buffer/,
+  );
+});
