@@ -7,9 +7,8 @@
 
 import { joinBytes } from "../world/bytes.ts";
 import type { Clock } from "../world/clock.ts";
-import type { Timer } from "../world/event_loop.ts";
 import type { Connection } from "../world/network.ts";
-import { PROCESS_PAUSED_MS } from "./dispatcher.ts";
+import { ProgressTimeout } from "./progress_timeout.ts";
 
 const HEAD_BYTES_MAX = 64 * 1024;
 const BODY_BYTES_MAX = 128 * 1024 * 1024;
@@ -17,7 +16,7 @@ const READ_BYTES = 64 * 1024;
 /**
  * A large request is written in chunks of this size. Each chunk counts as progress for the timeout.
  */
-const WRITE_BYTES = 256 * 1024;
+export const WRITE_BYTES: number = 256 * 1024;
 /** The search for the end of the headers decodes this much at a time. */
 const SCAN_BYTES = 512;
 const STATUS_LINE = /^HTTP\/1\.([01]) (\d{3})\b/;
@@ -50,13 +49,13 @@ export class HttpConnection {
   #unread: Buffer = this.#buffer.subarray(0, 0);
   /** The read that is pending while the connection is idle. It detects a close by the node. */
   #idleRead: Promise<boolean> | null = null;
-  #progressMs = 0;
-  #timer: Timer | null = null;
+  readonly #timeout: ProgressTimeout;
   #isOpen = true;
 
   constructor(connection: Connection, clock: Clock) {
     this.#connection = connection;
     this.#clock = clock;
+    this.#timeout = new ProgressTimeout(clock, () => this.close());
   }
 
   /** Whether the connection can accept another request. */
@@ -66,7 +65,7 @@ export class HttpConnection {
 
   /** Time at which bytes were last sent or received. */
   get progressMs(): number {
-    return this.#progressMs;
+    return this.#timeout.progressMs;
   }
 
   /**
@@ -79,14 +78,13 @@ export class HttpConnection {
   ): Promise<HttpResponse | null> {
     const close = () => this.close();
     signal?.addEventListener("abort", close);
-    this.#progressMs = this.#clock.nowMs();
-    this.#armTimeout(timeoutMs);
+    this.#timeout.start(timeoutMs);
     // Read the response concurrently, because a node may reject a large request before reading all
     // of it.
     let isWritten = false;
     this.#write(request).then(() => isWritten = true, () => {});
     const response = await this.#readResponse().catch(() => null);
-    this.#timer?.cancel();
+    this.#timeout.stop();
     signal?.removeEventListener("abort", close);
     if (response === null || !isWritten || this.#unread.length > 0) this.close();
     if (this.#isOpen) this.#readWhileIdle();
@@ -98,24 +96,10 @@ export class HttpConnection {
     this.#connection.close();
   }
 
-  /** Closes the connection after `timeoutMs` without progress. */
-  #armTimeout(timeoutMs: number): void {
-    const clock = this.#clock;
-    const sinceMs = this.#progressMs;
-    const atMs = sinceMs + timeoutMs;
-    const expire = () => this.#progressMs === sinceMs ? this.close() : this.#armTimeout(timeoutMs);
-    this.#timer = clock.after(Math.max(0, atMs - clock.nowMs()), () => {
-      // A late timer means that this process was blocked, for example by a handler. Check for a
-      // response first.
-      if (clock.nowMs() - atMs <= PROCESS_PAUSED_MS) expire();
-      else this.#timer = clock.after(PROCESS_PAUSED_MS, expire);
-    });
-  }
-
   async #write(parts: readonly Uint8Array[]): Promise<void> {
     for (const bytes of parts) {
       for (let at = 0; at < bytes.length; at += WRITE_BYTES) {
-        if (at > 0) this.#progressMs = this.#clock.nowMs();
+        if (at > 0) this.#timeout.progressMs = this.#clock.nowMs();
         await this.#connection.write(bytes.subarray(at, at + WRITE_BYTES));
       }
     }
@@ -134,7 +118,7 @@ export class HttpConnection {
     if (!this.#isOpen) throw new Error("The connection is closed.");
     if (count === null) return false;
     this.#unread = buffer.subarray(0, count);
-    this.#progressMs = this.#clock.nowMs();
+    this.#timeout.progressMs = this.#clock.nowMs();
     return true;
   }
 

@@ -33,6 +33,20 @@ export interface NewRecord {
   readonly timestampMs: number;
   /** The key, the value, and then the name and value of each header. */
   readonly fields: readonly (Uint8Array | null)[];
+  /** If it is a tombstone that must reach its key's earlier partitions: their counts. */
+  earlierCounts: readonly number[] | null;
+}
+
+/** One attempt to send a batch. */
+export interface BatchAttempt {
+  readonly topic: string;
+  readonly partition: number;
+  /**
+   * A batch waits only for others of the same *lane*. Each leader has its own for first attempts,
+   * and for retries. An unavailable partition therefore doesn't delay those of other leaders.
+   */
+  readonly lane: string;
+  readonly bytes: Uint8Array;
 }
 
 /** Bytes, or a string to send as UTF-8. */

@@ -3,41 +3,36 @@
  *
  * Records are encoded straight into the last batch of a queue. Each batch gets the next sequence
  * numbers when it is first sent. The leader stores a batch only directly after its predecessor, and
- * acknowledges a repeated one without storing it. So several batches can be in flight, although
- * each has its own connection and may overtake another.
+ * acknowledges a repeated one without storing it. So the *first attempts* of several batches can be
+ * in flight, if their connection keeps them in order.
  *
- * For example, the batches A, B and C are in flight, and C arrives before B. The leader stores A
- * and B, and rejects C as out of order. C is sent again when it is the *head* of the queue, that
- * is, when A and B are acknowledged.
- *
- * ⛔ Only the head is ever sent again. A leader that has forgotten the producer takes a repeated
- * batch for the oldest one, and stores it after a gap (docs/internals/replication.md).
+ * ⛔ A batch is repeated only as the *head* of the queue, that is, when all earlier ones are
+ * acknowledged. A leader that has forgotten the producer takes a repeated batch for the oldest one
+ * (docs/internals/replication.md). For example, it rejects A and B. If B were repeated first, the
+ * leader would store it, and then reject A as out of order.
  *
  * @module
  */
 
-import { crc32cByTables } from "../storage/common/crc32c.ts";
-import type { Clock } from "../world/clock.ts";
+import { type Crc32c, crc32cByTables } from "../storage/common/crc32c.ts";
 import type { BatchSender } from "./batch_sender.ts";
 import { OutcomeUnknownError, ServerError, UnavailableError } from "./errors.ts";
+import { REQUEST_BYTES_MAX } from "./http_sender.ts";
 import { isRetriable } from "./http_transport.ts";
 import type { NewRecord } from "./message_types.ts";
 import { MessageCursor } from "./record_batch.ts";
 import { retry, type RetryOptions } from "./retry.ts";
-import { type BatchProducer, ORDERED_BYTES_MIN, SEQUENCE_MODULUS } from "../wire/batch_header.ts";
+import { copiesOf, type Deletion } from "./tombstone_copies.ts";
+import { type BatchProducer, SEQUENCE_MODULUS } from "../wire/batch_header.ts";
+import { partitionOfKey } from "../wire/key_partition.ts";
 import { fieldsOf, RecordWriter } from "../wire/record_writer.ts";
 
-/** A batch is full at this size, unless a single addition is larger. */
-const BATCH_BYTES_MAX = 512 * 1024;
-/** The leader recognizes a repetition of only this many batches. */
-const IN_FLIGHT_MAX = 5;
-/**
- * Batches overlap only while one takes less than this, in milliseconds. On a slow link, they would
- * share the bandwidth, and all time out.
- */
-const OVERLAP_MS_MAX = 1000;
+/** A leader forgets a producer after an idle day. It would then store a repeated batch again. */
+export const UNCONFIRMED_AGE_MS_MAX: number = 23 * 3_600_000;
 /** Highest epoch that a client may use. The next one is reserved for the server. */
 const EPOCH_MAX = 32_766;
+/** Topics share this many lanes for each leader, so that a stalled topic delays few others. */
+const TOPIC_GROUPS = 16;
 /** These errors may be due to only one record of a batch, or to the size of the batch. */
 const SPLITTABLE_ERROR_CODES: readonly (string | null)[] = [
   "invalidRequest",
@@ -64,12 +59,14 @@ export interface UnconfirmedBatches {
 /** Options of a {@link PartitionProducer}. */
 export interface PartitionProducerOptions {
   readonly sender: BatchSender;
-  readonly retry: RetryOptions;
+  readonly retry: RetryOptions & { readonly timeoutMs: number };
   readonly topic: string;
   readonly partition: number;
   readonly producerId: bigint;
   /** Whether a rejected record fails all later ones. Default: they are sent. */
   readonly stopsAtFailure?: boolean;
+  /** Default: {@link crc32cByTables}. */
+  readonly crc32c?: Crc32c;
   /** Returns a compressed copy of a batch. */
   readonly compress?: ((batch: Uint8Array) => Uint8Array) | undefined;
   /** The batches of an earlier producer. The first records that are added must be theirs. */
@@ -88,12 +85,14 @@ interface Run {
 class Batch {
   readonly writer: RecordWriter;
   readonly runs: Run[] = [];
+  /** The records with `earlierCounts`, by their index. */
+  deletions: Map<number, Deletion> | null = null;
   /** The number of records, if the batch repeats an unconfirmed one. */
   readonly fixedCount: number | undefined;
   /** Set when the batch gets its sequence numbers. */
   sent: { readonly producer: BatchProducer; readonly bytes: Uint8Array } | null = null;
-  /** The attempt that began before the batch was the head. It resolves to an offset or an error. */
-  earlyAttempt: Promise<number | Error> | null = null;
+  /** Resolves to an offset or an error. */
+  firstAttempt: Promise<number | Error> | null = null;
   /** The error of an attempt that may have stored the batch. */
   unknown: OutcomeUnknownError | null = null;
 
@@ -102,7 +101,11 @@ class Batch {
     this.fixedCount = fixedCount;
   }
 
-  add(waiter: Waiter, { fields, timestampMs }: NewRecord): void {
+  add(waiter: Waiter, { earlierCounts, fields, timestampMs }: NewRecord): void {
+    if (earlierCounts !== null) {
+      const deletion = { earlierCounts, key: new Uint8Array(fields[0]!), timestampMs };
+      (this.deletions ??= new Map()).set(this.writer.count, deletion);
+    }
     const last = this.runs[this.runs.length - 1];
     if (last?.waiter === waiter) last.count++;
     else this.runs.push({ waiter, count: 1 });
@@ -129,7 +132,11 @@ class Batch {
       for (let left = count; left > 0; left--) {
         if (!cursor.next()) return null;
         const message = cursor.message();
-        const record = { fields: fieldsOf(message), timestampMs: message.timestampMs ?? -1 };
+        const record = {
+          fields: fieldsOf(message),
+          earlierCounts: this.deletions?.get(cursor.offset)?.earlierCounts ?? null,
+          timestampMs: message.timestampMs ?? -1,
+        };
         halves[Number(cursor.offset >= firstCount)]!.add(waiter, record);
       }
     }
@@ -146,21 +153,19 @@ export class PartitionProducer {
   /** After a failure with `stopsAtFailure`: the batches whose outcome is unknown, if any. */
   unconfirmed: UnconfirmedBatches | null = null;
   readonly #options: PartitionProducerOptions;
-  readonly #clock: Clock;
+  readonly #topicGroup: number;
   /** Oldest first. */
   readonly #batches: Batch[] = [];
   readonly #fixedCounts: number[];
   #next: BatchProducer;
-  /** Falls if a node or a proxy rejects a batch as too large. */
-  #batchBytesMax = BATCH_BYTES_MAX;
+  /**
+   * A single addition may be larger. It falls if a node or a proxy rejects a batch as too large.
+   */
+  #batchBytesMax = REQUEST_BYTES_MAX;
   /** The size of the last batch that was sent, as an estimate for the next. */
   #expectedBytes = 0;
-  #mayOverlap = false;
-  /**
-   * After a large batch, HTTP tracks the sequence numbers. If a later one took Kafka's protocol,
-   * the node would make its successor wait for it.
-   */
-  #hasOnlySmall = true;
+  /** Whether a batch that has its sequence numbers has failed. A later one would fail too. */
+  #hasFailed = false;
   #isSending = false;
   /** With `stopsAtFailure`: the error for all further records. */
   #stopped: Error | null = null;
@@ -168,7 +173,7 @@ export class PartitionProducer {
   constructor(options: PartitionProducerOptions) {
     const { producerId, unconfirmed } = options;
     this.#options = options;
-    this.#clock = options.retry.clock;
+    this.#topicGroup = partitionOfKey(Buffer.from(options.topic), TOPIC_GROUPS);
     this.#fixedCounts = [...unconfirmed?.counts ?? []];
     this.#next = unconfirmed?.producer ?? { producerId, producerEpoch: 0, baseSequence: 0 };
   }
@@ -201,7 +206,7 @@ export class PartitionProducer {
     }
     this.#batches.push(batch);
     // Defer to a microtask, so that the records of one event loop turn share a batch.
-    const send = this.#isSending ? () => this.#sendEarly() : () => this.#sendAll();
+    const send = this.#isSending ? () => this.#sendNew() : () => this.#sendAll();
     void Promise.resolve(this.#options.ready).then(send);
     this.#isSending = true;
     return batch;
@@ -216,9 +221,7 @@ export class PartitionProducer {
         continue;
       }
       try {
-        const sending = this.#sendHead(head);
-        this.#sendEarly();
-        const offset = await sending;
+        const offset = await this.#sendHead(head);
         batches.shift()!.settle(offset);
         if (head.unknown === null) this.#options.sender.recycle(head.writer);
       } catch (error) {
@@ -228,43 +231,67 @@ export class PartitionProducer {
     this.#isSending = false;
   }
 
-  /** Sends the full batches behind the head. The last batch can still grow, so it waits. */
-  #sendEarly(): void {
+  /** Starts first attempts. The last batch can still grow, so it waits until it is the head. */
+  #sendNew(): void {
     const batches = this.#batches;
-    const end = Math.min(batches.length - 1, IN_FLIGHT_MAX);
-    for (let index = 1; index < end && this.#mayOverlap; index++) {
-      const batch = batches[index]!;
-      if (batches[index - 1]!.sent === null || batch.fixedCount !== undefined) return;
-      if (batch.sent === null) batch.earlyAttempt = this.#attempt(batch).catch((error) => error);
+    if (this.#stopped !== null) return;
+    if (batches[0]?.sent === null) this.#hasFailed = false;
+    const end = Math.min(Math.max(1, batches.length - 1), this.#options.sender.inFlightMax);
+    for (const batch of this.#hasFailed ? [] : batches.slice(0, end)) {
+      // ⛔ An earlier producer has sent this batch, so this is a repetition.
+      if (batch.fixedCount !== undefined && batch !== batches[0]) return;
+      batch.firstAttempt ??= this.#attempt(batch, "").catch((error) => error);
     }
   }
 
   async #sendHead(head: Batch): Promise<number> {
-    const { earlyAttempt } = head;
-    const early = earlyAttempt === null ? null : await earlyAttempt;
-    if (typeof early === "number") return early;
-    let attempts = 0;
-    const offset = await retry(() => this.#attempt(head, attempts++ > 0), this.#options.retry);
-    // The batches behind a rejected one were rejected too, and a new one would be.
-    if (this.#batches[1]?.sent) this.#mayOverlap &&= early === null && attempts === 1;
-    return offset;
+    const wasBehind = head.sent !== null;
+    this.#sendNew();
+    const first = await head.firstAttempt!;
+    if (typeof first === "number") return first;
+    // These need no backoff: the cause may be an earlier batch, or a node that is leaving.
+    let hasWaited = wasBehind || first instanceof UnavailableError;
+    let last = first;
+    const options = this.#options.retry;
+    const timeoutMs = () =>
+      Math.min(options.timeoutMs, head.unknown ? UNCONFIRMED_AGE_MS_MAX : Infinity);
+    return await retry(async () => {
+      if (!hasWaited) {
+        hasWaited = true;
+        throw last;
+      }
+      return await this.#attempt(head, " retries").catch((error) => Promise.reject(last = error));
+    }, { ...options, timeoutMs }).catch((error) => {
+      // `retry` prefers an unknown outcome, which would hide a cause such as a changed password.
+      throw error instanceof OutcomeUnknownError ? last : error;
+    });
   }
 
-  async #attempt(batch: Batch, isRetry = false): Promise<number> {
-    const { partition, sender, topic } = this.#options;
+  async #attempt(batch: Batch, kind: "" | " retries"): Promise<number> {
+    const lane = `${this.leader} ${this.#topicGroup}${kind}`;
+    const { partition, retry: { signal }, sender, topic } = this.#options;
     const { bytes } = batch.sent ??= this.#seal(batch.writer);
-    const startMs = this.#clock.nowMs();
     try {
-      const leader = isRetry ? null : this.leader;
-      this.#hasOnlySmall &&= bytes.length < ORDERED_BYTES_MIN;
-      const isSmall = this.#hasOnlySmall && !isRetry;
-      const offset = await sender.send({ topic, partition, bytes, leader, isSmall });
-      this.#mayOverlap = this.#clock.nowMs() - startMs < OVERLAP_MS_MAX;
+      signal?.throwIfAborted();
+      const offset = await sender.send({ topic, partition, lane, bytes });
+      // KL3. After an error, the retry of the batch is a duplicate, and leads here again.
+      if (batch.deletions !== null) await this.#copy(batch.deletions.values());
       return offset;
     } catch (error) {
-      this.#mayOverlap = false;
+      this.#hasFailed = true;
       if (error instanceof OutcomeUnknownError) batch.unknown = error;
       throw error;
+    }
+  }
+
+  async #copy(deletions: Iterable<Deletion>): Promise<void> {
+    const { partition, sender, topic } = this.#options;
+    for (const copies of copiesOf(deletions, partition)) {
+      await sender.send({ ...copies, topic, lane: "copies" }).catch(({ message }: Error) => {
+        throw new OutcomeUnknownError(
+          `The messages are stored, but a deleted key may still have a value in partition ${copies.partition}: ${message}`,
+        );
+      });
     }
   }
 
@@ -274,16 +301,16 @@ export class PartitionProducer {
     const baseSequence = (producer.baseSequence + writer.count) % SEQUENCE_MODULUS;
     this.#next = { ...producer, baseSequence };
     this.#expectedBytes = Math.min(writer.lengthBytes, this.#batchBytesMax);
-    const bytes = writer.finish({ ...UNSENT, producer });
+    const { crc32c = crc32cByTables } = this.#options;
+    const bytes = writer.finish({ leaderEpoch: 0, crc32c, producer });
     return { producer, bytes: this.#options.compress?.(bytes) ?? bytes };
   }
 
   /** Splits the head, or fails it. The other batches then start a new epoch, or fail too. */
   async #handleFailure(head: Batch, error: Error): Promise<void> {
     const batches = this.#batches;
-    this.#mayOverlap = false;
     const sent = batches.filter((batch) => batch.sent !== null);
-    const early = await Promise.all(sent.map(({ earlyAttempt }) => earlyAttempt));
+    const firsts = await Promise.all(sent.map(({ firstAttempt }) => firstAttempt));
     const code = error instanceof ServerError ? error.code : null;
     // A write that a full disk has rejected can survive a crash of the node.
     if (head.unknown !== null || code === "diskFull") {
@@ -294,13 +321,15 @@ export class PartitionProducer {
     this.#bumpEpoch();
     if (head.unknown !== null) {
       const text = `${error.message.replace(/\.?$/, ".")} ${head.unknown.message}`;
-      const unknown = error instanceof OutcomeUnknownError ? error : new OutcomeUnknownError(text);
-      const results = sent.map((batch, i) => batch.unknown ?? early[i]);
+      const unknown = error instanceof OutcomeUnknownError
+        ? error
+        : Object.assign(new OutcomeUnknownError(text), { code });
+      const results = sent.map((batch, i) => batch.unknown ?? firsts[i]);
       return this.#failAll(unknown, results);
     }
     // The head is not stored, so the leader can't have stored a batch behind it.
     for (const batch of sent) {
-      Object.assign(batch, { sent: null, earlyAttempt: null, unknown: null });
+      Object.assign(batch, { sent: null, firstAttempt: null, unknown: null });
     }
     if (code === "outOfOrderSequence") return;
     const halves = SPLITTABLE_ERROR_CODES.includes(code) ? head.split() : null;

@@ -12,12 +12,12 @@ import {
   OutcomeUnknownError,
   PartialProduceError,
 } from "./errors.ts";
-import { parseTopicPartition, recordOf } from "./message.ts";
+import { parseTopicPartition, recordOf, validateHeaders } from "./message.ts";
 import type { Bytes, MessageInput, MessagePosition, NewRecord } from "./message_types.ts";
 import { PartitionProducer, type Waiter } from "./partition_producer.ts";
 import { retry, type RetryOptions } from "./retry.ts";
 import { partitionOfKey } from "../wire/key_partition.ts";
-import { recordBytesMax } from "../wire/record_writer.ts";
+import { recordBytesMax, type RecordFields } from "../wire/record_writer.ts";
 
 /** Keyless messages switch to the next partition after this many bytes (KIP-794). */
 const STICKY_BYTES = 16 * 1024;
@@ -37,17 +37,32 @@ export interface ProducerInit {
   readonly producerId: string;
   readonly topicId: string;
   readonly hasConnectionQuota: boolean;
+  /** The partition counts that a compacted topic has had before. A node of 0.7.0 omits it. */
+  readonly earlierCounts?: readonly number[];
   readonly partitionCount: number;
   readonly leaders: readonly (number | null)[];
 }
 
 /** Requests a {@link ProducerInit}, with retries. */
-export function initProducer(
+export async function initProducer(
   topic: string,
-  deps: Pick<BatchSenderDeps, "transport"> & RetryOptions,
+  deps: Pick<BatchSenderDeps, "kafka" | "transport"> & RetryOptions,
 ): Promise<ProducerInit> {
   const request = `POST /v1/topics/${topic}/producers` as const;
-  return retry(() => deps.transport.send(request, { isIdempotent: true }), deps);
+  const send = () => deps.transport.send<ProducerInit>(request, { isIdempotent: true });
+  const init = await retry(send, deps);
+  // Kafka's protocol needs further connections, which the user's other clients may need.
+  if (init.hasConnectionQuota) deps.kafka.isAllowed = false;
+  return init;
+}
+
+/** See `NewRecord.earlierCounts`. It applies only if the key chooses the record's partition. */
+export function earlierCountsOf(
+  fields: RecordFields,
+  { earlierCounts }: ProducerInit,
+): readonly number[] | null {
+  const isTombstone = fields[0] !== null && fields[1] === null;
+  return isTombstone && earlierCounts?.length ? earlierCounts : null;
 }
 
 interface TopicMetadata {
@@ -65,6 +80,8 @@ export class Producer {
   readonly #sender: BatchSender;
   readonly #topics: Map<string, TopicMetadata> = new Map();
   readonly #partitions: Map<string, PartitionProducer> = new Map();
+  /** The pending calls that have deletions, with the metadata that has routed them. */
+  readonly #deletions: Map<Promise<unknown>, ProducerInit> = new Map();
   #calls = 0;
   #keylessBytes = 0;
   #onIdle = (): void => {};
@@ -99,7 +116,12 @@ export class Producer {
     }
     if (records.length === 0) return [];
     const results: (MessagePosition | Error)[] = new Array(records.length);
-    await this.#whilePending(topic, records.length, (init, resolve: (value: void) => void) => {
+    const call = {
+      topic,
+      count: records.length,
+      routed: explicitPartition === null ? records : [],
+    };
+    await this.#whilePending(call, (init, resolve: (value: void) => void) => {
       let pending = records.length;
       const targets = new Map<number, { producer: PartitionProducer; waiter: IndexedWaiter }>();
       const targetOf = (partition: number) => {
@@ -132,11 +154,16 @@ export class Producer {
     return messages.map((message) => recordOf(message, nowMs));
   }
 
-  /** Returns the size of a batch. @throws {InvalidRequestError} if it is empty or too large. */
+  /** Validates a batch, and returns its size. @throws {InvalidRequestError | ServerError} */
   #measure(name: string, records: readonly NewRecord[]): number {
     const { maxFrameBytes } = this.#deps;
     let lengthBytes = 0;
-    for (const { fields } of records) lengthBytes += recordBytesMax(fields);
+    let hasHeaders = false;
+    for (const { fields } of records) {
+      lengthBytes += recordBytesMax(fields);
+      hasHeaders ||= fields.length > 2;
+    }
+    if (hasHeaders) validateHeaders(records, this.#deps.clock.wallMs());
     if (records.length === 0) {
       throw new InvalidRequestError(`The batch for ${name} is empty: pass at least one message.`);
     }
@@ -151,7 +178,8 @@ export class Producer {
   #append(name: string, records: readonly NewRecord[]): Promise<MessagePosition> {
     const { partition: explicitPartition, topic } = parseTopicPartition(name);
     const lengthBytes = this.#measure(name, records);
-    return this.#whilePending(topic, 1, (init, resolve, reject) => {
+    const call = { topic, count: 1, routed: explicitPartition === null ? records : [] };
+    return this.#whilePending(call, (init, resolve, reject) => {
       const partition = explicitPartition ?? this.#choosePartition(records, lengthBytes, init);
       const onSettled = (_count: number, result: number | Error) =>
         typeof result === "number" ? resolve({ partition, offset: result }) : reject(result);
@@ -160,10 +188,12 @@ export class Producer {
     });
   }
 
-  /** Calls `send` with the topic's metadata, and counts `calls` as pending until it settles. */
+  /**
+   * Calls `send` with the topic's metadata, and counts `count` calls as pending until it settles.
+   * It first marks the deletions among `routed`, the records without an explicit partition.
+   */
   async #whilePending<T>(
-    topic: string,
-    calls: number,
+    { count: calls, routed, topic }: { topic: string; count: number; routed: readonly NewRecord[] },
     send: (init: ProducerInit, resolve: (value: T) => void, reject: (error: Error) => void) => void,
   ): Promise<T> {
     const { maxWaiting } = this.#deps;
@@ -171,7 +201,11 @@ export class Producer {
     this.#calls += calls;
     try {
       const init = await this.#metadataOf(topic);
-      return await new Promise<T>((resolve, reject) => send(init, resolve, reject));
+      for (const record of routed) record.earlierCounts = earlierCountsOf(record.fields, init);
+      const call = new Promise<T>((resolve, reject) => send(init, resolve, reject));
+      if (routed.every((record) => record.earlierCounts === null)) return await call;
+      this.#deletions.set(call, init);
+      return await call.finally(() => this.#deletions.delete(call));
     } catch (error) {
       this.expire(topic);
       throw error;
@@ -201,7 +235,7 @@ export class Producer {
   /** Resolves when all pending calls have completed. Call it only once. */
   async close(): Promise<void> {
     if (this.#calls > 0) await new Promise<void>((resolve) => this.#onIdle = resolve);
-    this.#deps.kafka?.close();
+    this.#deps.kafka.disconnect();
   }
 
   #becomeIdle(): void {
@@ -216,14 +250,24 @@ export class Producer {
     const { clock } = this.#deps;
     const cached = this.#topics.get(topic);
     if (cached !== undefined && clock.nowMs() < cached.expiresMs) return cached.response;
-    const metadata = { expiresMs: Infinity, response: initProducer(topic, this.#deps) };
+    const metadata = { expiresMs: Infinity, response: this.#refresh(topic) };
     const onSettled = () => metadata.expiresMs = clock.nowMs() + METADATA_AGE_MS_MAX;
-    metadata.response.then(({ hasConnectionQuota }) => {
-      onSettled();
-      this.#deps.kafka?.allow(!hasConnectionQuota);
-    }, onSettled);
+    metadata.response.then(onSettled, onSettled);
     this.#topics.set(topic, metadata);
     return metadata.response;
+  }
+
+  /**
+   * ⛔ If partitions were added, it waits for the earlier deletions. A key may have moved to another
+   * partition, where a late copy of its tombstone would erase its next value.
+   */
+  async #refresh(topic: string): Promise<ProducerInit> {
+    const init = await initProducer(topic, this.#deps);
+    const earlier = [...this.#deletions].filter(([, each]) =>
+      each.topicId === init.topicId && each.partitionCount !== init.partitionCount
+    );
+    await Promise.allSettled(earlier.map(([call]) => call));
+    return init;
   }
 
   #choosePartition(

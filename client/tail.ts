@@ -57,7 +57,8 @@ export interface TailOptions {
   /**
    * Required to iterate over a loop with a group. If `true`, a message counts as processed when you
    * ask for the next one. If `false`, only {@link ConsumerLoop.commit} marks it. Use `false` if you
-   * collect messages in a buffer or a stream. {@link ConsumerLoop.each} doesn't need the option.
+   * collect messages in a buffer or a stream, or commit only some of them.
+   * {@link ConsumerLoop.each} doesn't need the option.
    */
   autoCommit?: boolean;
   /**

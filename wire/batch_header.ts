@@ -16,7 +16,7 @@
  * | 51 | producer epoch         | 2     |                                                                    |
  * | 53 | base sequence          | 4     |                                                                    |
  * | 57 | record count           | 4     |                                                                    |
- * | 61 | records                |       | compressed if the attributes specify a codec (records.ts)          |
+ * | 61 | records                |       | compressed if the attributes specify a codec (record_reader.ts)    |
  *
  * @module
  */
@@ -54,6 +54,23 @@ export const HEADERS_MAX = 10_000;
  */
 export const BATCH_HEADERS_MAX = 1_000_000;
 
+/** The headers of one message, and of its batch up to that message. */
+export interface HeaderCounts {
+  /** The zero-based index of the message in the batch. */
+  readonly message: number;
+  readonly headers: number;
+  readonly allHeaders: number;
+}
+
+/** Returns the error message if a message or its batch has too many headers, or else `null`. */
+export function headerCountProblem({ allHeaders, headers }: HeaderCounts): string | null {
+  if (headers > HEADERS_MAX) {
+    return `A message has ${headers} headers, which exceeds the limit of ${HEADERS_MAX}.`;
+  }
+  if (allHeaders <= BATCH_HEADERS_MAX) return null;
+  return `The batch exceeds the limit of ${BATCH_HEADERS_MAX} headers.`;
+}
+
 /** The compression codecs, indexed by their id in the attributes. */
 export const CODECS = ["none", "gzip", "snappy", "lz4", "zstd"] as const;
 
@@ -70,11 +87,8 @@ export interface BatchProducer {
   readonly isControl?: boolean;
 }
 
-/**
- * Over HTTP, a node restores the order of a producer's batches once one has this size. Producers
- * overlap only full batches.
- */
-export const ORDERED_BYTES_MIN: number = 32 * 1024;
+/** Ends the error for a batch of a producer that the leader doesn't know. Clients match on it. */
+export const UNKNOWN_PREDECESSOR_ADVICE = "retry, starting with the oldest unacknowledged batch";
 /** The number of distinct sequence numbers. They wrap to 0 after 2^31 − 1. */
 export const SEQUENCE_MODULUS: number = 2 ** 31;
 

@@ -11,6 +11,14 @@ const WORD_BYTES = 4;
 const SIGN_CLEAR_MASK = 0x7fffffff;
 
 /**
+ * A deletion is copied to each partition that contains the key. This header marks such a copied
+ * tombstone, and its value is the partition of the original tombstone. A copy deletes the key only
+ * in its own partition. So it never hides a later write to another partition, whatever the
+ * timestamps are.
+ */
+export const TOMBSTONE_COPY_HEADER = "__tombstone.copy.of";
+
+/**
  * Returns the partition for a key, as Kafka's Java client does by default. A key keeps its
  * partition while the number of partitions is unchanged, and all producers use this partitioner.
  * librdkafka's default is another one.

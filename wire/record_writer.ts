@@ -1,6 +1,6 @@
 /**
  * The encoder of uncompressed record batches, for clients and nodes. `batch_header.ts` has the
- * layout of the header, and server/records/records.ts that of the records.
+ * layout of the header, and `record_reader.ts` that of the records.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The zigzag varints in Kafka records. See server/records/records.ts for the layout.
+ * The zigzag varints in Kafka records. See `record_reader.ts` for the layout.
  *
  * @module
  */

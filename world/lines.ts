@@ -14,6 +14,9 @@ const PROBE_BYTES = 1024;
 /** A larger buffer is replaced once the line that needed it has ended. */
 const RETAINED_BYTES_MAX = 2 * 1024 * 1024;
 
+/** The size of the text that is searched at a time. A larger string would be costly garbage. */
+const SEARCHED_BYTES = 64 * 1024;
+
 /** Options of a {@link LineReader}. */
 export interface LineOptions {
   /**
@@ -37,9 +40,9 @@ export class NotTextError extends Error {
 }
 
 /**
- * An allocation-free cursor over lines. After each {@link push}, and after {@link finish}, call
- * `while (lines.next()) use(lines.bytes, lines.start, lines.end)`. The bytes are valid until the
- * next push.
+ * A cursor over lines, which allocates nothing for a line. After each {@link push}, and after
+ * {@link finish}, call `while (lines.next()) use(lines.bytes, lines.start, lines.end)`. The bytes
+ * are valid until the next push.
  */
 export class LineReader {
   bytes: Uint8Array = new Uint8Array(0);
@@ -48,7 +51,8 @@ export class LineReader {
   end = 0;
   /** The number of the current line, from 1. */
   number = 0;
-  readonly #delimiter: Uint8Array;
+  /** As Latin-1. */
+  readonly #delimiter: string;
   readonly #isText: boolean;
   readonly #lengthBytesMax: number;
   /** `bytes` is the filled part of this buffer. */
@@ -57,10 +61,13 @@ export class LineReader {
   #next = 0;
   /** The next line's delimiter doesn't start before this position. */
   #searched = 0;
+  /** `bytes` from `#textAt`, as Latin-1. A string's search is three times as fast as an array's. */
+  #text = "";
+  #textAt = 0;
   #isFinished = false;
 
   constructor({ delimiter, lengthBytesMax = Infinity }: LineOptions = {}) {
-    this.#delimiter = delimiter ?? NEWLINE;
+    this.#delimiter = latin1Of(delimiter ?? NEWLINE);
     this.#isText = delimiter === undefined;
     this.#lengthBytesMax = lengthBytesMax;
   }
@@ -83,6 +90,8 @@ export class LineReader {
     this.bytes = this.#buffer.subarray(0, length);
     this.#searched -= this.#next;
     this.#next = 0;
+    this.#text = "";
+    this.#textAt = 0;
     if (!this.#isText || this.number > 0) return;
     const zeroAt = this.bytes.subarray(0, PROBE_BYTES).indexOf(0);
     if (zeroAt >= 0) throw new NotTextError(zeroAt);
@@ -118,12 +127,22 @@ export class LineReader {
   }
 
   #findDelimiter(): number {
-    const found = indexOfBytes(this.bytes, this.#delimiter, this.#searched);
-    if (found < 0) {
-      this.#searched = Math.max(this.#next, this.bytes.length - this.#delimiter.length + 1);
+    const delimiter = this.#delimiter;
+    for (;;) {
+      const found = this.#text.indexOf(delimiter, this.#searched - this.#textAt);
+      if (found >= 0) return this.#textAt + found;
+      const textEnd = this.#textAt + this.#text.length;
+      this.#searched = Math.max(this.#searched, textEnd - delimiter.length + 1);
+      if (textEnd === this.bytes.length) return -1;
+      this.#textAt = this.#searched;
+      const end = this.#textAt + delimiter.length + SEARCHED_BYTES;
+      this.#text = latin1Of(this.bytes.subarray(this.#textAt, end));
     }
-    return found;
   }
+}
+
+function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString("latin1");
 }
 
 /** Returns the first position of `wanted` in `bytes` at or after `from`, or -1. */

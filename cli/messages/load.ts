@@ -13,7 +13,13 @@ import {
   type PartitionProducerOptions,
   type Waiter,
 } from "../../client/partition_producer.ts";
-import { initProducer, METADATA_AGE_MS_MAX, type ProducerInit } from "../../client/producer.ts";
+import {
+  earlierCountsOf,
+  initProducer,
+  METADATA_AGE_MS_MAX,
+  type ProducerInit,
+} from "../../client/producer.ts";
+import { validateHeaders } from "../../client/message.ts";
 import { partitionOfKey } from "../../wire/mod.ts";
 import { recordBytesMax } from "../../wire/record_writer.ts";
 import { crc32cByTables } from "../../storage/common/crc32c.ts";
@@ -34,7 +40,7 @@ const CHECKED_BYTES_MAX = 4096;
 
 /** Options of a {@link Load}. */
 export interface LoadOptions
-  extends Pick<PartitionProducerOptions, "compress" | "retry" | "topic"> {
+  extends Pick<PartitionProducerOptions, "compress" | "crc32c" | "retry" | "topic"> {
   readonly deps: BatchSenderDeps;
   /** The partition that the command names, or `null`. */
   readonly partition: number | null;
@@ -108,9 +114,13 @@ export class Load {
     this.#nowMs = Date.now();
   }
 
-  /** Copies the message of a line. @throws {FailureError} if it can't be sent. */
+  /** Copies the message of a line. @throws {FailureError | ServerError} if it is invalid. */
   add(line: number, { fields, partition: own, timestampMs = this.#nowMs }: LineMessage): void {
     const partition = this.#partitionOf(line, fields[0]!, own);
+    const isPinned = own !== undefined || this.#options.partition !== null;
+    const earlierCounts = isPinned ? null : earlierCountsOf(fields, this.#init);
+    const record = { fields, timestampMs, earlierCounts };
+    if (fields.length > 2) validateHeaders([record], this.#nowMs);
     const target = this.partitions[partition] ?? this.#open([partition, 0]);
     this.#count++;
     this.#lastLine = line;
@@ -121,7 +131,7 @@ export class Load {
       const lengthBytes = recordBytesMax(fields);
       this.#pendingBytes += lengthBytes;
       target.pending.push(line, this.#count, lengthBytes);
-      target.producer.add(target, { fields, timestampMs }, lengthBytes);
+      target.producer.add(target, record, lengthBytes);
     }
     if (this.#unverifiedLine > 0 && line >= this.#unverifiedLine) this.#verify();
   }

@@ -10,11 +10,12 @@ import { INTERNALS } from "../../client/internals.ts";
 import { OutcomeUnknownError } from "../../client/errors.ts";
 import type { HttpTransport } from "../../client/http_transport.ts";
 import type { WalrusClient } from "../../client/mod.ts";
+import { UNCONFIRMED_AGE_MS_MAX } from "../../client/partition_producer.ts";
 import { initProducer } from "../../client/producer.ts";
 import { retry, type RetryOptions } from "../../client/retry.ts";
 import { withRecords } from "../../wire/batch_header.ts";
 import { MAX_FRAME_BYTES_DEFAULT, splitPartition } from "../../wire/mod.ts";
-import { crc32cByTables } from "../../storage/common/crc32c.ts";
+import { type Crc32c, crc32cByTables } from "../../storage/common/crc32c.ts";
 import { concatBytes, LineReader, NotTextError, untilAborted } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
 import type { Input } from "../common/input_file.ts";
@@ -40,8 +41,7 @@ const FAILOVER_MS = 3000;
  * last line waits this long for the signal.
  */
 const SIGNAL_DELAY_MS = 20;
-/** A leader forgets a producer after an idle day. Its batches can then no longer be recognized. */
-const UNCONFIRMED_AGE_MS_MAX = 23 * 3_600_000;
+const NATIVE_CRC_BYTES_MIN = 32 * 1024 * 1024;
 const COMPRESSORS = { gzip: gzipSync, zstd: zstdCompressSync } as const;
 
 /** The arguments of {@link put}. */
@@ -71,9 +71,12 @@ export async function put(client: WalrusClient, options: PutOptions): Promise<vo
     const send: HttpTransport["send"] = (request, sendOptions) =>
       transport.send(request, { ...sendOptions, signal: canceled.signal });
     const deps = { ...limits, transport: { send } };
+    canceled.signal.addEventListener("abort", () => deps.kafka.disconnect());
     const retrying = { ...retryOptionsOf(limits, options), signal: canceled.signal };
     const codec = flags.compression;
+    const crc32c = await crc32cFor(input);
     const load = new Load({
+      crc32c,
       deps,
       retry: retrying,
       topic,
@@ -81,8 +84,7 @@ export async function put(client: WalrusClient, options: PutOptions): Promise<vo
       resume,
       init: await initProducer(topic, { ...deps, ...retrying }),
       compress: codec &&
-        ((batch) =>
-          withRecords(batch, { codec, convert: COMPRESSORS[codec], crc32c: crc32cByTables })),
+        ((batch) => withRecords(batch, { codec, convert: COMPRESSORS[codec], crc32c })),
     });
     const http: WalrusClient["http"] = (request, body) =>
       retry(() => send(request, { body }), retrying);
@@ -101,11 +103,18 @@ export async function put(client: WalrusClient, options: PutOptions): Promise<vo
   }
 }
 
+/** The native checksum saves a fifth of a load's CPU time, but takes milliseconds to load. */
+async function crc32cFor({ sizeBytes }: Input): Promise<Crc32c> {
+  if (sizeBytes < NATIVE_CRC_BYTES_MIN || sizeBytes === Infinity) return crc32cByTables;
+  const opened = await (await import("../../ffi/mod.ts")).openShim();
+  return opened.ok ? opened.shim.crc32c : crc32cByTables;
+}
+
 /** A stream can't be read again, so it waits through an outage unless `--timeout` was given. */
 function retryOptionsOf(
   { clock, timeoutMs }: Pick<RetryOptions, "clock"> & { timeoutMs: number },
   { deps, input }: PutOptions,
-): RetryOptions {
+): RetryOptions & { timeoutMs: number } {
   if (input.sizeBytes < Infinity || deps.hasTimeout()) return { clock, timeoutMs };
   let notedMs = -Infinity;
   const onRetry = ({ message }: Error, failingMs: number) => {

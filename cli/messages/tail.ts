@@ -109,11 +109,20 @@ async function printRanges(
     } else sink.printAll(cursor);
     sink.printer.flush();
     for (const skipped of cursor.unreadable) options.onUnreadable!(skipped);
+    freeIfLast(range.bytes);
     if (sink.left > 0) continue;
     // Leaving the loop commits nothing of the current range.
     if (options.group !== undefined) await loop.commit(cursor);
     break;
   }
+}
+
+/**
+ * Frees a response after its last range, so that the next one reuses the memory. The ranges of a
+ * response share its buffer, and arrive in their order there.
+ */
+function freeIfLast({ buffer, byteOffset, length }: Uint8Array): void {
+  if (length > 0 && byteOffset + length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
 }
 
 /** Counts and prints the messages, up to the limit of `--count`. */

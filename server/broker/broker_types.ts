@@ -65,6 +65,8 @@ export interface TopicDescription {
   readonly settings: SettingValues;
   /** The values that were set on the topic. */
   readonly ownSettings: SettingValues;
+  /** Each partition count that the topic may have had before its current one. */
+  readonly earlierCounts: readonly number[];
   /** Ordered by partition index. */
   readonly partitions: readonly PartitionDescription[];
 }

@@ -11,8 +11,15 @@
 import { createHash } from "node:crypto";
 import { partitionOfKey } from "../../wire/mod.ts";
 import { type Crc32c, TooLargeError } from "../../storage/mod.ts";
-import type { Clock } from "../../world/mod.ts";
-import { errorCodeOf, OutcomeUnknownError, UnknownTopicError, wireMessage } from "../common/mod.ts";
+import { type Clock, sleep } from "../../world/mod.ts";
+import {
+  errorCodeOf,
+  OutcomeUnknownError,
+  TOO_MANY_PRODUCERS,
+  UnavailableError,
+  UnknownTopicError,
+  wireMessage,
+} from "../common/mod.ts";
 import {
   type BatchProducer,
   BatchWriter,
@@ -35,6 +42,12 @@ export const BATCH_HEAD_BYTES: number = 64 * 1024;
 const MESSAGES_PER_CHECK = 32;
 /** Number of appends that one request starts in an event loop turn. */
 const BATCHES_PER_TURN = 256;
+/**
+ * How a new idempotency key waits if the leader slows keys down. The wait ends before a client's
+ * usual timeout. The pause between attempts shrinks with the time left, from 1 s to 20 ms, so that
+ * the oldest request usually gets the next admission.
+ */
+const SLOWED_KEY = { waitMsMax: 8000, pauseMsMin: 20, pauseDivisor: 8 } as const;
 
 /** A message breaks a rule of its topic or of queues. Nothing was stored. */
 export class InvalidMessageError extends Error {
@@ -324,14 +337,26 @@ export async function appendBatch(
     writer: BatchWriter;
   },
 ): Promise<number> {
+  const { clock } = deps;
   const batch = encodeBatch(deps, writer, producer);
-  // An idempotency key has only this batch in the partition.
-  if (producer !== undefined) setSequenceHint(batch, "isOldest");
-  try {
-    return await appends.append(partition, batch);
-  } catch (error) {
-    if (producer === undefined || errorCodeOf(error) !== "outOfOrderSequence") throw error;
-    throw new KeyReusedError();
+  if (producer === undefined) return await appends.append(partition, batch);
+  const untilMs = clock.nowMs() + SLOWED_KEY.waitMsMax;
+  for (;;) {
+    // An idempotency key has only this batch in the partition.
+    setSequenceHint(batch, "isOldest");
+    try {
+      return await appends.append(partition, batch);
+    } catch (error) {
+      if (errorCodeOf(error) === "outOfOrderSequence") throw new KeyReusedError();
+      const { message } = error as Error;
+      if (!message.includes(TOO_MANY_PRODUCERS)) throw error;
+      const leftMs = untilMs - clock.nowMs();
+      if (leftMs <= 0) {
+        const { topic } = parsePartitionName(partition);
+        throw new UnavailableError(`topic ${topic}: ${message.replace(/^unavailable: /, "")}`);
+      }
+      await sleep(clock, SLOWED_KEY.pauseMsMin + leftMs / SLOWED_KEY.pauseDivisor);
+    }
   }
 }
 

@@ -12,7 +12,7 @@ import { TooLargeError } from "../../storage/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { Message } from "../records/mod.ts";
 import { parsePartitionName, partitionName } from "../metadata/mod.ts";
-import { TOMBSTONE_COPY_HEADER } from "../features/compaction/key_lookup/mod.ts";
+import { TOMBSTONE_COPY_HEADER } from "../../wire/mod.ts";
 
 /** Maximum record overhead of a copy, excluding its key, in bytes. */
 const COPY_OVERHEAD_BYTES = 64;

@@ -6,6 +6,7 @@
  */
 
 import {
+  EARLIER_COUNTS_MAX,
   leaderEpochOf,
   type MetadataState,
   openSegmentOf,
@@ -43,6 +44,7 @@ export function topicDescriptionOf(
     ...topic.mirror && { mirror: topic.mirror.name },
     settings: settingsOf(topic),
     ownSettings: settingsOf(topic, topic.ownSettings),
+    earlierCounts: earlierCountsOf(topic),
     partitions: topic.partitions.map((partition) => {
       const { leader, replicas } = openSegmentOf(partition);
       const liveReplicas = replicas.filter(isUsable);
@@ -113,4 +115,12 @@ export function listedReplicasOf(partition: PartitionInfo, state: ClusterNodes):
   // is down.
   for (let id = 1; listed.size < count; id++) listed.add(id);
   return [...listed];
+}
+
+/** Metadata keeps only the latest counts. Any lower count may have come before them. */
+function earlierCountsOf({ earlierCounts }: TopicInfo): number[] {
+  const counts = earlierCounts.map(({ partitions }) => partitions);
+  if (counts.length < EARLIER_COUNTS_MAX) return counts;
+  for (let count = counts.at(-1)! - 1; count > 0; count--) counts.push(count);
+  return counts;
 }

@@ -321,6 +321,9 @@ function rowOf(error: unknown): typeof ERRORS[number] {
   return ERRORS.find(({ types }) => types.some((type) => error instanceof type)) ?? INTERNAL;
 }
 
+/** Is part of the error for a new producer that must wait. Other nodes match on it. */
+export const TOO_MANY_PRODUCERS = "has too many idempotency keys and producers";
+
 /** Ends each message that a lost quorum can cause. */
 export const LOST_QUORUM_ADVICE =
   "If a majority of the nodes is permanently lost, see docs/operating/runbooks/recovery.md#quorum-lost";

@@ -30,7 +30,7 @@ export * from "./acls.ts";
 export * from "./sasl_text.ts";
 export * from "./setting.ts";
 export * from "./setting_parser.ts";
-export * from "../../client/scram_keys.ts";
+export * from "../../wire/scram_keys.ts";
 export * from "./time_limit.ts";
 export * from "./transactions.ts";
 export * from "./varint.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { type ScramKeys, scramKeys } from "../../client/scram_keys.ts";
+import { type ScramKeys, scramKeys } from "../../wire/scram_keys.ts";
 import { assert } from "../../world/mod.ts";
 
 const ENCODER = new TextEncoder();

@@ -81,7 +81,7 @@ export const DELETED_NAMES_MAX = 10_000;
  */
 const INTERNED_SETS_MAX = 65_536;
 /** Maximum length of `TopicInfo.earlierCounts`. */
-const EARLIER_COUNTS_MAX = 8;
+export const EARLIER_COUNTS_MAX = 8;
 /** The commands that can change the value of a cluster setting. */
 const SETTING_COMMANDS: readonly Command["kind"][] = [
   "raiseFormat",

@@ -10,6 +10,7 @@
  * @module
  */
 
+import { BATCH_HEADERS_MAX, HEADERS_MAX } from "../../wire/batch_header.ts";
 import { DECOMPRESSED_BYTES_MAX, decompressedBytesMaxOf } from "./decompressed_size.ts";
 import {
   BATCH_HEADER_BYTES,
@@ -24,7 +25,7 @@ import { BatchReader } from "./records.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
 import { runSync, type Steps } from "../../world/mod.ts";
 import { decompressInSteps } from "./codecs.ts";
-import { hasLz4Checksums, hasLz4HeaderChecksum } from "./lz4_frame.ts";
+import { hasLz4Checksums, lz4ContentBytesOf, requireStrictLz4Frame } from "./lz4_frame.ts";
 import { zstdFramesOf } from "./zstd_frames.ts";
 
 /** Fixed cost of a check, expressed in bytes, for an uncompressed and for a compressed batch. */
@@ -104,6 +105,18 @@ export function* validateInSteps(
     if (codec === "lz4" && !hasLz4Checksums(compressed, bytes)) {
       throw new RecordBatchError("INVALID_RECORD", "A checksum of the LZ4 frame is wrong.");
     }
+    const declaredBytes = codec === "gzip"
+      ? decompressedBytesMaxOf(codec, compressed)
+      : codec === "lz4"
+      ? lz4ContentBytesOf(compressed)
+      : null;
+    if (declaredBytes !== null && declaredBytes !== bytes.length) {
+      const text = `The ${codec} data has ${bytes.length} bytes, but declares ${declaredBytes}.`;
+      throw new RecordBatchError(
+        "INVALID_RECORD",
+        `${text} Send one frame or member, with its true size.`,
+      );
+    }
     return yield* summarize(new BatchReader(batch, { bytes }), bytes.length);
   } catch (error) {
     if (!(error instanceof RecordBatchError) || error.code !== "CORRUPT_MESSAGE") throw error;
@@ -121,10 +134,8 @@ export function recordBytesMaxOf(batch: Uint8Array): number {
   try {
     const compressed = batch.subarray(BATCH_HEADER_BYTES);
     const bytesMax = decompressedBytesMaxOf(codec, compressed);
-    // Our readers accept these, as earlier releases have stored them. Kafka's clients stop there.
-    if (codec === "lz4" && !hasLz4HeaderChecksum(compressed)) {
-      throw new Error("the checksum of the frame's header is wrong.");
-    }
+    if (codec === "lz4") requireStrictLz4Frame(compressed);
+    // Our readers accept this, as earlier releases have stored it. Kafka's clients stop there.
     if (codec === "zstd" && !zstdFramesOf(compressed).at(-1)?.isWhole) {
       throw new Error("the last frame is incomplete.");
     }
@@ -154,21 +165,59 @@ function* summarize(reader: BatchReader, lengthBytes: number): Steps<RecordSumma
 }
 
 /**
+ * Whether a compressed batch has a sign of a fault that only its decompression can confirm. Such a
+ * batch is validated regardless of the budget:
+ *
+ * - gzip with a second member, which librdkafka would skip in silence. Other compressed data has
+ *   the first bytes of a member once in 16 MB.
+ * - LZ4 with a content size, which few clients write, and many check.
+ */
+export function hasSuspectFrame(batch: Uint8Array): boolean {
+  const codec = codecOf(batch);
+  const compressed = batch.subarray(BATCH_HEADER_BYTES);
+  if (codec === "lz4") return lz4ContentBytesOf(compressed) !== null;
+  if (codec !== "gzip") return false;
+  for (let at = compressed.indexOf(0x1f, 1); at >= 0; at = compressed.indexOf(0x1f, at + 1)) {
+    if (compressed[at + 1] === 0x8b && compressed[at + 2] === 8) return true;
+  }
+  return false;
+}
+
+/**
  * Whether the maximum timestamp in the header of an uncompressed batch is that of its records. This
  * runs for every batch, so it reads only the length and the timestamp of each record. Returns false
- * for anything unusual.
+ * for anything unusual, which includes more headers than a reader accepts.
  */
 export function hasExactMaxTimestamp(batch: Uint8Array): boolean {
   let deltaMax = -Infinity;
   let at = BATCH_HEADER_BYTES;
+  // A header has at least two bytes, so only large records and batches can have too many.
+  const countsAll = batch.length > 2 * BATCH_HEADERS_MAX;
+  let allHeaders = 0;
   while (at < batch.length) {
     const length = shortVarintAt(batch, at);
     if (!(length > 0)) return false;
     while (batch[at++]! >= 0x80);
     deltaMax = Math.max(deltaMax, shortVarintAt(batch, at + 1)); // after the attributes
+    if (countsAll || length > 2 * HEADERS_MAX) {
+      const headers = headerCountAt(batch, at + 1);
+      allHeaders += headers;
+      if (!(headers <= HEADERS_MAX && allHeaders <= BATCH_HEADERS_MAX)) return false;
+    }
     at += length;
   }
   return at === batch.length && firstTimestampOf(batch) + deltaMax === maxTimestampOf(batch);
+}
+
+/** Returns the number of headers of the record whose timestamp is at `at`, or NaN. */
+function headerCountAt(batch: Uint8Array, at: number): number {
+  // The timestamp and the offset are only a varint. The key and the value have bytes after it.
+  for (let field = 0; field < 4; field++) {
+    const lengthBytes = field < 2 ? 0 : Math.max(0, shortVarintAt(batch, at));
+    while (batch[at++]! >= 0x80);
+    at += lengthBytes;
+  }
+  return at < batch.length ? shortVarintAt(batch, at) : NaN;
 }
 
 /** Returns the zigzag varint at `at`, or NaN if it has more than four bytes. */

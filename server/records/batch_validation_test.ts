@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { crc32cByTables as crc32c } from "../../storage/mod.ts";
+import { RecordWriter } from "../../wire/record_writer.ts";
 import { concatBytes, runSync } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
 import {
@@ -9,6 +10,8 @@ import {
   type Codec,
   CODECS,
   DecompressionBudget,
+  hasExactMaxTimestamp,
+  hasSuspectFrame,
   type RecordBatchError,
   validateBatchRecords,
   validateInSteps,
@@ -141,4 +144,43 @@ Deno.test("validateBatchRecords() rejects frames that stop Kafka's clients, also
     "INVALID_RECORD",
     "INVALID_RECORD",
   ]);
+});
+
+Deno.test("A gzip batch with two members is suspect, and invalid", () => {
+  const records = recordsOf(new Uint8Array(100));
+  const members = [records.subarray(0, 30), records.subarray(30)].map((part) => gzipSync(part));
+  const [one, two] = [gzipSync(records), concatBytes(members)].map((each) => packed("gzip", each));
+  assert.deepEqual([hasSuspectFrame(one!), codeFor(one!)], [false, null]);
+  assert.deepEqual([hasSuspectFrame(two!), codeFor(two!)], [true, "INVALID_RECORD"]);
+});
+
+Deno.test("An LZ4 batch with a wrong content size is suspect, and invalid", () => {
+  const frame = compressRecords("lz4", recordsOf(new Uint8Array(100)));
+  assert.ok(!hasSuspectFrame(packed("lz4", frame)));
+  // The header declares 1,000 bytes.
+  const header = Uint8Array.fromHex("04224d186840e803000000000000");
+  const batches = Array.from(
+    { length: 256 },
+    (_, checksum) =>
+      packed("lz4", concatBytes([header, Uint8Array.of(checksum), frame.subarray(7)])),
+  );
+  assert.ok(
+    batches.every((batch) => hasSuspectFrame(batch) && codeFor(batch) === "INVALID_RECORD"),
+  );
+});
+
+Deno.test("hasExactMaxTimestamp() finds a message with too many headers", () => {
+  const writer = new RecordWriter();
+  const results = [10_000, 10_001].map((count) => {
+    const headers = Array.from({ length: count }, () => ({ name: "", value: null }));
+    writer.add({
+      offset: writer.count,
+      timestampMs: 1,
+      key: null,
+      value: Uint8Array.of(1),
+      headers,
+    });
+    return hasExactMaxTimestamp(writer.finish({ leaderEpoch: 0, crc32c }));
+  });
+  assert.deepEqual(results, [true, false]);
 });

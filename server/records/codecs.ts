@@ -2,7 +2,7 @@
  * Compression and decompression of the records in a batch. For any input, decompression uses no
  * more memory than the caller's limit plus the codec's working memory.
  *
- * gzip and zstd come from the runtime. snappy and lz4 use bounds-checked JavaScript libraries,
+ * gzip and zstd come from the runtime. snappy and lz4 use bounds-checked JavaScript,
  * because the faster WebAssembly ones stop working or leak memory after a maliciously corrupt
  * batch.
  *

@@ -66,7 +66,11 @@ export async function committedBatchesOf(
   const nextOffset = Math.max(offset, baseOffset);
   const isInPlace = lengthBytes >= IN_PLACE_BYTES_MIN &&
     batches.every(({ buffer }) => buffer === bytes.buffer);
-  if (!isInPlace) return { bytes: concatBytes(batches), nextOffset };
+  if (!isInPlace) {
+    // A decompressed batch already has a buffer of its own.
+    const isOwn = batches.length === 1 && batches[0]!.buffer !== bytes.buffer;
+    return { bytes: isOwn ? batches[0]! : concatBytes(batches), nextOffset };
+  }
   let end = batches[0]!.byteOffset - bytes.byteOffset + batches[0]!.length;
   for (const { byteOffset, length } of batches.slice(1)) {
     const start = byteOffset - bytes.byteOffset;

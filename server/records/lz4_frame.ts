@@ -20,8 +20,9 @@
  * @module
  */
 
-import { compressBlock, compressBlockBound, uncompressBlock } from "@rinsuki/lz4-ts";
+import { compressBlock, compressBlockBound } from "@rinsuki/lz4-ts";
 import { asU32, MalformedError, type Steps } from "../../world/mod.ts";
+import { decompressLz4Block } from "./lz4_block.ts";
 
 const MAGIC = 0x184d2204;
 const FLAGS_AT = 4;
@@ -32,6 +33,8 @@ const HAS_BLOCK_CHECKSUM = 0x10;
 const HAS_CONTENT_SIZE = 0x08;
 const HAS_CONTENT_CHECKSUM = 0x04;
 const HAS_DICTIONARY = 0x01;
+const RESERVED_FLAG = 0x02;
+const RESERVED_SIZE_BITS = 0x8f;
 const CHECKSUM_BYTES = 4;
 const LENGTH_BYTES = 4;
 const IS_PLAIN = 0x80000000;
@@ -79,10 +82,44 @@ export function requireIndependentBlocks(compressed: Uint8Array): void {
   }
 }
 
-/** Whether the header's checksum is the second byte of its xxHash32. The frame must be complete. */
-export function hasLz4HeaderChecksum(compressed: Uint8Array): boolean {
-  const end = headerBytesOf(compressed[FLAGS_AT]!) - 1;
-  return (xxHash32(compressed.subarray(FLAGS_AT, end)) >>> 8 & 255) === compressed[end];
+/**
+ * Rejects a frame at which Kafka's clients stop. Our readers accept such frames, because earlier
+ * releases have stored them.
+ *
+ * @throws {Error}
+ */
+export function requireStrictLz4Frame(compressed: Uint8Array): void {
+  const flags = compressed[FLAGS_AT]!;
+  const checksumAt = headerBytesOf(flags) - 1;
+  // The checksum is the second byte of the header's xxHash32.
+  if (
+    (xxHash32(compressed.subarray(FLAGS_AT, checksumAt)) >>> 8 & 255) !== compressed[checksumAt]
+  ) {
+    throw new MalformedError("the checksum of the frame's header is wrong.");
+  }
+  if (flags & RESERVED_FLAG || compressed[BLOCK_SIZE_AT]! & RESERVED_SIZE_BITS) {
+    throw new MalformedError("the frame's header has a reserved bit set.");
+  }
+  const blockBytesMax = BLOCK_BYTES_MAX[compressed[BLOCK_SIZE_AT]! >>> 4]!;
+  let end = checksumAt + 1 + LENGTH_BYTES + (flags & HAS_CONTENT_CHECKSUM ? CHECKSUM_BYTES : 0);
+  for (const { bytes: { length } } of blocksOf(compressed)) {
+    if (length > blockBytesMax) {
+      throw new MalformedError(
+        `a block has ${length} bytes, but the frame allows ${blockBytesMax}.`,
+      );
+    }
+    end += LENGTH_BYTES + length + (flags & HAS_BLOCK_CHECKSUM ? CHECKSUM_BYTES : 0);
+  }
+  if (end !== compressed.length) {
+    throw new MalformedError(`the frame ends at byte ${end} of ${compressed.length}.`);
+  }
+}
+
+/** Returns the content size in the frame's header, or `null` if it has none. */
+export function lz4ContentBytesOf(compressed: Uint8Array): number | null {
+  const flags = compressed[FLAGS_AT]!;
+  if ((flags & HAS_CONTENT_SIZE) === 0 || compressed.length < headerBytesOf(flags)) return null;
+  return Number(viewOf(compressed).getBigUint64(BLOCK_SIZE_AT + 1, true));
 }
 
 /** Whether the frame's optional checksums of its blocks and its `content` are right. */
@@ -158,7 +195,7 @@ export function* decompressLz4Frame(
     // An oversized block doesn't fit into the view, so both branches throw.
     const target = decompressed.subarray(at, at + bytesMax);
     if (isPlain) target.set(bytes);
-    at += isPlain ? bytes.length : uncompressBlock(bytes, target);
+    at += isPlain ? bytes.length : decompressLz4Block(bytes, target);
     yield;
   }
   return decompressed.subarray(0, at);

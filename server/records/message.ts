@@ -4,9 +4,11 @@
  * @module
  */
 
-import type { MessageHeader } from "../../client/message_types.ts";
-
-export type { MessageHeader };
+/** A message header. */
+export interface MessageHeader {
+  readonly name: string;
+  readonly value: Uint8Array | null;
+}
 
 /** Timestamp of a message that has none. */
 export const NO_TIMESTAMP = -1;

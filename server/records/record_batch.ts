@@ -10,13 +10,14 @@ import {
   BASE_SEQUENCE_AT,
   BASE_TIMESTAMP_AT,
   BATCH_HEADER_BYTES,
-  BATCH_HEADERS_MAX,
   type Codec,
   CODEC_AT,
   CODECS,
   CONTROL_BIT,
   CRC_AT,
   CRC_BEGIN,
+  headerCountProblem,
+  type HeaderCounts,
   HEADERS_MAX,
   LENGTH_END,
   MAGIC,
@@ -189,6 +190,14 @@ export function setWriterTag(batch: Uint8Array, tag: number): void {
 }
 
 /**
+ * Returns the tag of a user's idempotency keys. They have a share of their own, so that they
+ * neither expire nor slow down the user's other producers.
+ */
+export function keyTagOf(writerTag: number): number {
+  return ~writerTag;
+}
+
+/**
  * Hints from the node that received a batch to the partition's leader, about how to check the
  * batch's sequence number. They travel in the batch's base offset field, which is unused until the
  * leader assigns it, as values that no client sends. A client that sends one anyway weakens only
@@ -210,6 +219,11 @@ export const SEQUENCE_HINTS = {
  */
 export function setSequenceHint(batch: Uint8Array, hint: keyof typeof SEQUENCE_HINTS): void {
   putInt64(batch, 0, SEQUENCE_HINTS[hint]);
+}
+
+/** Whether the batch has this hint. */
+export function hasSequenceHint(batch: Uint8Array, hint: keyof typeof SEQUENCE_HINTS): boolean {
+  return getInt64(batch, 0) === SEQUENCE_HINTS[hint];
 }
 
 /**
@@ -321,21 +335,15 @@ export function checkProducedBatch(records: Uint8Array, crc32c: Crc32c): BatchHe
 /**
  * Checks the header count of a message, and the running total of its batch.
  *
- * @param at.message The zero-based index of the message in the batch.
  * @throws {RecordBatchError}
  */
-export function validateHeaderCount(
-  { allHeaders, headers, message }: { message: number; headers: number; allHeaders: number },
-): void {
-  if (headers > HEADERS_MAX) {
-    const text = `A message has ${headers} headers, which exceeds the limit of ${HEADERS_MAX}.`;
-    throw new TooManyHeadersError("INVALID_RECORD", text, [message]);
-  }
-  if (allHeaders > BATCH_HEADERS_MAX) {
-    // On this error code, clients split the batch and retry.
-    const text = `The batch exceeds the limit of ${BATCH_HEADERS_MAX} headers.`;
-    throw new TooManyHeadersError("MESSAGE_TOO_LARGE", text);
-  }
+export function validateHeaderCount(counts: HeaderCounts): void {
+  const text = headerCountProblem(counts);
+  if (text === null) return;
+  // On MESSAGE_TOO_LARGE, clients split the batch and retry.
+  throw counts.headers > HEADERS_MAX
+    ? new TooManyHeadersError("INVALID_RECORD", text, [counts.message])
+    : new TooManyHeadersError("MESSAGE_TOO_LARGE", text);
 }
 
 /** Whether the value is a valid timestamp: milliseconds since the Unix epoch, or -1 for none. */

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { concatBytes } from "../../world/mod.ts";
 import { compressRecords, decompressRecords } from "./codecs.ts";
-import { hasLz4HeaderChecksum } from "./lz4_frame.ts";
 import { zstdFramesOf } from "./zstd_frames.ts";
 
 const [ONE, TWO] = [new Uint8Array(300_000).fill(1), Uint8Array.of(2, 3)];
@@ -18,17 +17,5 @@ Deno.test("zstdFramesOf() notices each cut in a frame", () => {
   for (let end = 1; end <= frame.length; end++) {
     const whole = zstdFramesOf(frame.subarray(0, end)).map(({ isWhole }) => isWhole);
     assert.deepEqual(whole, [end === frame.length], `${end}`);
-  }
-});
-
-Deno.test("hasLz4HeaderChecksum() accepts the headers of the lz4 command", () => {
-  const headers = {
-    "604082": true,
-    "6440a7": true,
-    "6c40e80300000000000096": true,
-    "60401a": false,
-  };
-  for (const [header, isValid] of Object.entries(headers)) {
-    assert.equal(hasLz4HeaderChecksum(Uint8Array.fromHex(`04224d18${header}`)), isValid, header);
   }
 });

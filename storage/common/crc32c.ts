@@ -16,8 +16,8 @@ export type Crc32c = (bytes: Uint8Array, start: number, end: number, seed: numbe
 
 /** The polynomial with its bits reflected. */
 const POLYNOMIAL = 0x82f63b78;
-/** Number of bytes processed per step (slicing-by-8). */
-const SLICES = 8;
+/** Number of bytes processed per step (slicing-by-16). */
+const SLICES = 16;
 
 /**
  * Builds the lookup tables. Table k, at [256 k, 256 (k + 1)), holds the CRC of a byte followed by k
@@ -40,7 +40,7 @@ function makeTables(): Int32Array {
 const TABLES: Int32Array = makeTables();
 
 /**
- * {@link Crc32c} in TypeScript: table-driven, eight bytes per step.
+ * {@link Crc32c} in TypeScript: table-driven, 16 bytes per step.
  *
  * @example
  * ```ts
@@ -57,19 +57,23 @@ export function crc32cByTables(
   seed: number,
 ): number {
   assert(start >= 0 && start <= end && end <= bytes.length, "the CRC range must be in bounds");
-  const tables = TABLES;
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   let crc = ~seed;
   let at = start;
   for (const stop = end - (SLICES - 1); at < stop; at += SLICES) {
-    const low = crc ^
-      (bytes[at]! | bytes[at + 1]! << 8 | bytes[at + 2]! << 16 | bytes[at + 3]! << 24);
-    crc = tables[1792 + (low & 255)]! ^ tables[1536 + (low >>> 8 & 255)]! ^
-      tables[1280 + (low >>> 16 & 255)]! ^ tables[1024 + (low >>> 24)]! ^
-      tables[768 + bytes[at + 4]!]! ^ tables[512 + bytes[at + 5]!]! ^
-      tables[256 + bytes[at + 6]!]! ^ tables[bytes[at + 7]!]!;
+    // Only the last term waits for the previous step.
+    crc = crcOfWord(view.getInt32(at + 12, true), 0) ^ crcOfWord(view.getInt32(at + 8, true), 4) ^
+      crcOfWord(view.getInt32(at + 4, true), 8) ^ crcOfWord(crc ^ view.getInt32(at, true), 12);
   }
-  for (; at < end; at++) crc = (crc >>> 8) ^ tables[(crc ^ bytes[at]!) & 255]!;
+  for (; at < end; at++) crc = (crc >>> 8) ^ TABLES[(crc ^ bytes[at]!) & 255]!;
   return wrapU32(~crc);
+}
+
+/** Returns the CRC of a little-endian word that is followed by `zeroBytes` zero bytes. */
+function crcOfWord(word: number, zeroBytes: number): number {
+  const table = 256 * zeroBytes;
+  return TABLES[table + 768 + (word & 255)]! ^ TABLES[table + 512 + (word >>> 8 & 255)]! ^
+    TABLES[table + 256 + (word >>> 16 & 255)]! ^ TABLES[table + (word >>> 24)]!;
 }
 
 /**

@@ -105,6 +105,10 @@ function noImportUp(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
     const top = target.split("/")[0]!;
     const targetRank = PARTS.indexOf(top);
     // Files outside the components (main.ts, mod.ts, tests/) are above all layers.
+    const isClientInServer = top === "client" && PARTS[rank] === "server" && !isTestCode(path);
+    if (isClientInServer) {
+      return context.report({ node, message: `server/ must not import ${target}: use wire/.` });
+    }
     if (targetRank >= 0 && targetRank <= rank) return;
     if ((top === "tests" || top === "tools") && isTestCode(path)) return;
     context.report({

@@ -46,7 +46,7 @@ const GRANTS: readonly Grant[] = [
     reason: "starts a node as a process",
   },
   { target: "examples/", may: EVERYTHING, reason: "applications" },
-  { target: "client/scram_keys.ts", may: ["random"], reason: "hashing is pure" },
+  { target: "wire/scram_keys.ts", may: ["random"], reason: "hashing is pure" },
   { target: "client/client.ts", may: ["real"], reason: "provides the default clock" },
   { target: "storage/library/walrus.ts", may: EVERYTHING, reason: "creates the library's World" },
   {

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { connect, isIP, type Socket, type TcpNetConnectOpts } from "node:net";
+import { connect, isIP, type OnReadOpts, type Socket, type TcpNetConnectOpts } from "node:net";
 import { checkServerIdentity, connect as connectTls } from "node:tls";
 import {
   type Connection,
@@ -16,6 +16,7 @@ import {
 import { pinErrorOf, tolerateMalformedChains } from "./server_certificates.ts";
 import { clearTimeout, setImmediate, setTimeout } from "./timers.ts";
 
+const READ_BYTES = 64 * 1024;
 /**
  * Idle time before TCP keepalive probes start, in milliseconds. Load balancers and firewalls drop
  * connections that are idle for a few minutes, and a host that loses power never closes its
@@ -78,11 +79,12 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
   const action = `Can't connect to ${formatAddress(address)}`;
   return new Promise((resolve, reject) => {
     const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
-    const tcp = connect({
+    const tcp: Socket = connect({
       ...targetOf(address),
       port: address.port,
       noDelay: true,
       ...keepAlive,
+      ...tls === null && { onread: readsIntoOneBuffer(() => tcp) },
     });
     let socket = tcp;
     const timer = setTimeout(() => {
@@ -98,7 +100,9 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
     const succeed = () => {
       clearTimeout(timer);
       const remote = formatAddress(address);
-      resolve(new SocketConnection(socket, { remote, unreadBytesMax, tcp }));
+      resolve(
+        new SocketConnection(socket, { remote, unreadBytesMax, tcp, areChunksLent: tls === null }),
+      );
     };
     tcp.on("error", fail).once("connect", () => {
       if (tls === null) return succeed();
@@ -112,6 +116,19 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
       socket.once("close", () => fail(new Error(CLOSED_EARLY)));
     });
   });
+}
+
+/**
+ * Makes a socket read into one buffer, and emit views of it. By default, each read allocates 64
+ * KiB, which a bulk consumer must then collect.
+ */
+function readsIntoOneBuffer(socket: () => Socket): OnReadOpts {
+  const buffer = Buffer.allocUnsafeSlow(READ_BYTES);
+  const callback = (count: number) => {
+    socket().emit("data", buffer.subarray(0, count));
+    return true;
+  };
+  return { buffer, callback };
 }
 
 /** With two addresses, the runtime's Happy Eyeballs chooses between them. */
@@ -167,7 +184,7 @@ export class SocketConnection implements Connection {
 
   /**
    * @param options `tcp` is the underlying TCP socket of a TLS socket. `freeChunk` gets each chunk
-   * once it is read.
+   * once it is read. With `areChunksLent`, a chunk is valid only during its event.
    */
   constructor(
     socket: Socket,
@@ -175,6 +192,7 @@ export class SocketConnection implements Connection {
       remote: string;
       unreadBytesMax: number;
       tcp?: Socket;
+      areChunksLent?: boolean;
       freeChunk?: (chunk: Uint8Array) => void;
     },
   ) {
@@ -188,6 +206,9 @@ export class SocketConnection implements Connection {
       this.#chunks.push(chunk);
       this.#unreadBytes += chunk.length;
       this.#fill();
+      if (options.areChunksLent && this.#chunks.length > 0) {
+        this.#chunks.push(Buffer.from(this.#chunks.pop()!));
+      }
       if (this.#unreadBytes > this.#unreadBytesMax) this.#pause();
       this.#wake();
     });

@@ -6,6 +6,7 @@
  * @module
  */
 
+import { DELAY_MS_MAX } from "../../../wire/deliver_after.ts";
 import { Backoff, type Random } from "../../../world/mod.ts";
 import {
   BOOLEAN,
@@ -31,8 +32,7 @@ import type { QueuePolicy } from "./queue_types.ts";
 
 /** Maximum lease duration, in milliseconds. A lease can be renewed any number of times. */
 export const LEASE_MS_MAX: number = 12 * 3_600_000;
-/** Maximum delivery delay, in milliseconds. */
-export const DELAY_MS_MAX: number = 366 * 86_400_000;
+export { DELAY_MS_MAX };
 
 /**
  * Relative jitter of the backoff, so that messages that fail together are not redelivered together.

@@ -13,6 +13,7 @@ import {
   type DecompressionBudget,
   firstTimestampOf,
   hasExactMaxTimestamp,
+  hasSuspectFrame,
   maxTimestampOf,
   recordBytesMaxOf,
   type RecordSummary,
@@ -89,8 +90,7 @@ export class BatchChecks {
    */
   maybeCheck(batch: Uint8Array, topic: TopicInfo): boolean {
     const { settings } = topic;
-    const isRequired = rulesNeedRecords(settings) ||
-      (!hasAppendTime(settings) && this.#mayHaveWrongTimestamp(batch));
+    const isRequired = rulesNeedRecords(settings) || this.#isSuspect(batch, topic);
     if (isRequired) {
       // Don't decompress a batch that its size already rules out.
       const unread = {
@@ -173,15 +173,18 @@ export class BatchChecks {
   }
 
   /**
-   * Whether the maximum timestamp in a batch's header must be recomputed from its records. Lookups
-   * by time rely on it, and some clients leave it at -1 (Sarama before 1.45.1).
+   * Whether a batch may be unreadable, or the maximum timestamp in its header must be recomputed
+   * from its records. Lookups by time rely on it, and some clients leave it at -1 (Sarama before
+   * 1.45.1).
    *
    * For an uncompressed batch, the answer is exact. Decompressing every batch would be too slow. So
    * a compressed one is suspected only if its maximum is below its first timestamp, or if its
    * connection has sent a wrong header before.
    */
-  #mayHaveWrongTimestamp(batch: Uint8Array): boolean {
+  #isSuspect(batch: Uint8Array, { settings }: TopicInfo): boolean {
     if (codecOf(batch) === "none") return !hasExactMaxTimestamp(batch);
+    if (hasSuspectFrame(batch)) return true;
+    if (hasAppendTime(settings)) return false;
     return this.#hadWrongHeader || maxTimestampOf(batch) < firstTimestampOf(batch);
   }
 }

@@ -11,7 +11,13 @@ import {
   type Owned,
   type TransactionalWrite,
 } from "../../common/mod.ts";
-import { decodeBatchHeader, isTransactionalBatch, setWriterTag } from "../../records/mod.ts";
+import {
+  decodeBatchHeader,
+  hasSequenceHint,
+  isTransactionalBatch,
+  keyTagOf,
+  setWriterTag,
+} from "../../records/mod.ts";
 import { logStartOffsetOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import type { Accumulator } from "./accumulator.ts";
@@ -104,7 +110,11 @@ export class ConnectionAppends implements OrderedAppends {
     waiter: BatchWaiter,
     write?: TransactionalWrite,
   ): void {
-    if (this.#writerTag !== null) setWriterTag(batch, this.#writerTag);
+    if (this.#writerTag !== null) {
+      // Only the batch of an idempotency key arrives with this hint.
+      const isKey = hasSequenceHint(batch, "isOldest");
+      setWriterTag(batch, isKey ? keyTagOf(this.#writerTag) : this.#writerTag);
+    }
     const info = this.#routes.partitionNow(partition);
     // Use the string from metadata, which map lookups can compare by identity.
     const queue = this.#queueOf(info?.name ?? partition);

@@ -33,7 +33,6 @@ import { urlOf } from "./request_target.ts";
 import type { HttpDeps } from "./common/http_deps.ts";
 import type { App } from "./common/routes.ts";
 import { BufferedResponse, HeaderFields, LazyRequest } from "./common/exchange.ts";
-import { BatchOrder } from "./common/batch_order.ts";
 import { TimeSpanCache } from "./common/time_spans.ts";
 import { shareWith } from "./common/cors.ts";
 
@@ -51,7 +50,6 @@ export class HttpServer implements SessionServer {
   readonly #sessions: WeakMap<object, HttpSession> = new WeakMap();
   readonly #app: App;
   readonly #bodyBytesMax: number;
-  readonly #batchOrder = new BatchOrder();
   readonly #timeSpans = new TimeSpanCache();
   #date = { second: NaN, text: "" };
 
@@ -127,7 +125,6 @@ export class HttpServer implements SessionServer {
         ? await this.#app.fetch(request.asRequest(), {
           session,
           largeValues,
-          batchOrder: this.#batchOrder,
           timeSpans: this.#timeSpans,
         })
         : problemResponse(url);

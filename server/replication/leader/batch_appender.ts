@@ -103,7 +103,7 @@ export interface BatchAppenderDeps {
   baseOffset: number;
   clock: Clock;
   crc32c: Crc32c;
-  budget: Pick<ProducerBudget, "markUsed" | "overuse" | "remove" | "updateSize">;
+  budget: Pick<ProducerBudget, "markUsed" | "remove" | "tryAdmit" | "updateSize">;
   /** Loads the producer state at the end of the previous segment. */
   inherited: () => Promise<ProducerTable>;
   /**
@@ -667,8 +667,7 @@ export class BatchAppender {
    * is skipped.
    */
   #validateAll(records: RecordBatch): { results: readonly BatchResult[]; accepted: RecordBatch } {
-    const { baseOffset, budget, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } =
-      this.#deps;
+    const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#deps;
     const nowMs = clock.nowMs();
     const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
     const reader = new RecordReader(records.bytes);
@@ -686,7 +685,7 @@ export class BatchAppender {
         setLogAppendTime(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);
         reader.largestTimestampMs = appendMs;
       }
-      const result = this.#validateBatch(reader, { offset, nowMs, overuse: budget.overuse });
+      const result = this.#validateBatch(reader, { offset, nowMs, tryAdmit: this.#tryAdmit });
       if (appendMs < 0 || typeof result !== "number") results = withItem(results, result);
       else if (result === offset) results = withItem(results, { offset, appendMs });
       else results = withItem(results, this.#duplicateResult(reader, result));
@@ -707,6 +706,13 @@ export class BatchAppender {
     const appendMs = this.#table!.appendMsOf(decodeBatchHeader(bytes, start));
     return appendMs < 0 ? offset : { offset, appendMs };
   }
+
+  /** The name of the topic, for the budget. It is empty if the topic is deleted. */
+  get topicName(): string {
+    return this.#deps.topic()?.name ?? "";
+  }
+
+  readonly #tryAdmit = (tag: number): boolean => this.#deps.budget.tryAdmit(this, tag);
 
   #validateBatch(reader: RecordReader, at: Parameters<ProducerTable["accept"]>[1]): number | Error {
     if (!isSequencedBatch(reader.bytes, reader.start)) return at.offset;

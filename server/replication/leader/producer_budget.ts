@@ -10,14 +10,9 @@
 
 import type { Clock } from "../../../world/mod.ts";
 import { counter, defineMetrics, highestUse, type Metrics } from "../../metrics/mod.ts";
-import {
-  FULL_SWEEP_MS,
-  type Overuse,
-  type ProducerTable,
-  TABLE_BYTES_MAX,
-} from "../segment/producer_table.ts";
+import { FULL_SWEEP_MS, type ProducerTable, TABLE_BYTES_MAX } from "../segment/producer_table.ts";
 import { poolBytes } from "../../common/mod.ts";
-import { EarlyExpiry, POOL_RATIO_MAX, RETAINED_POOL_RATIO } from "./early_expiry.ts";
+import { EarlyExpiry, type Overuse, POOL_RATIO_MAX, RETAINED_POOL_RATIO } from "./early_expiry.ts";
 
 /**
  * Minimum idle time before a table can be evicted, in milliseconds. It limits how often a table is
@@ -38,6 +33,7 @@ const EARLY_EXPIRY = { intervalMs: 60_000, growthRatio: 0.25 };
 
 /** The owner of a table. */
 export interface TableOwner {
+  readonly topicName: string;
   /** Evicts the table if that is currently safe. Returns whether it did. */
   maybeDropTable(): boolean;
 }
@@ -61,7 +57,7 @@ interface Entry {
  */
 export class ProducerBudget {
   /** As of the last early expiry. `null` if no user was above its share. */
-  #overuse: { users: Overuse; atMs: number } | null = null;
+  #overuse: { users: ReadonlyMap<number, Overuse>; atMs: number } | null = null;
   readonly #clock: Pick<Clock, "nowMs" | "scheduler">;
   readonly #bytesMax: number;
   /** Least recently used first. */
@@ -82,7 +78,7 @@ export class ProducerBudget {
     {
       limit: "partition_producers",
       what: "memory for the idempotency keys and producers of one partition",
-      advice: "At the limit, they expire after five minutes, and new ones may have to retry. " +
+      advice: "At the limit, they expire after five minutes, and new ones are slowed down. " +
         "Add partitions, or send more messages with each key or producer",
       max: TABLE_BYTES_MAX,
       use: () => highestUse(this.#entries.values().map(({ memoryBytes: used }) => ({ used }))),
@@ -90,7 +86,7 @@ export class ProducerBudget {
     {
       limit: "short_lived_producers",
       what: "memory for idempotency keys and short-lived producers",
-      advice: "At the limit, new ones are refused until others are five minutes old. " +
+      advice: "At the limit, new ones are slowed down in the topics that have the most. " +
         "Increase --memory, or send fewer keys to fewer partitions",
       max: POOL_RATIO_MAX * poolBytes("producers"),
       use: () => ({
@@ -110,11 +106,14 @@ export class ProducerBudget {
     return this.#usedBytes;
   }
 
-  /** The users whose new producers are refused. On an idle node, the last result runs out. */
-  get overuse(): Overuse | undefined {
-    if (this.#overuse === null) return undefined;
-    const { atMs, users } = this.#overuse;
-    return this.#clock.nowMs() - atMs < EARLY_EXPIRY.intervalMs ? users : undefined;
+  /** Admits a new producer, if it is within its user's share or due at its pace. */
+  tryAdmit(owner: TableOwner, tag: number): boolean {
+    const user = this.#overuse?.users.get(tag);
+    if (user === undefined) return true;
+    const nowMs = this.#clock.nowMs();
+    // On an idle node, the last result runs out.
+    if (nowMs - this.#overuse!.atMs >= EARLY_EXPIRY.intervalMs) return true;
+    return !user.isRefused && (user.paces.get(owner.topicName)?.tryAdmit(nowMs) ?? true);
   }
 
   /** Marks the owner's table as most recently used. May evict other tables. */
@@ -161,9 +160,10 @@ export class ProducerBudget {
     this.#expiryDue = null;
     // The caller may be in the middle of an append.
     await scheduler.next("background");
-    await scheduler.forEach(this.#producers(), ([table, id]) => {
+    const nowMs = clock.nowMs();
+    await scheduler.forEach(this.#producers(), ({ id, table, topic }) => {
       const producer = table.shortLived(id);
-      if (producer !== null) expiry.add(producer);
+      if (producer !== null) expiry.add(producer, { nowMs, topic });
     });
     this.#shortLivedBytes = expiry.totalBytes;
     const now = { nowMs: clock.nowMs(), poolBytes: this.#bytesMax };
@@ -171,7 +171,7 @@ export class ProducerBudget {
     const users = expiry.overuse(now);
     this.#overuse = users.size === 0 ? null : { users, atMs: now.nowMs };
     if (cutoffs.size > 0) {
-      await scheduler.forEach(this.#producers(), ([table, id]) => table.expireEarly(id, cutoffs));
+      await scheduler.forEach(this.#producers(), ({ id, table }) => table.expireEarly(id, cutoffs));
       for (const entry of this.#entries.values()) this.#recount(entry);
     }
     this.#expiryDue = {
@@ -180,10 +180,10 @@ export class ProducerBudget {
     };
   }
 
-  *#producers(): Iterable<[BudgetedTable, bigint]> {
+  *#producers(): Iterable<{ table: BudgetedTable; id: bigint; topic: string }> {
     // Copy the entries, because each use of a table moves it to the end.
-    for (const { table } of [...this.#entries.values()]) {
-      for (const id of table.ids()) yield [table, id];
+    for (const [{ topicName: topic }, { table }] of [...this.#entries]) {
+      for (const id of table.ids()) yield { table, id, topic };
     }
   }
 

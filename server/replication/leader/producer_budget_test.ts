@@ -10,7 +10,7 @@ Deno.test("ProducerBudget evicts the least recently used tables, and only as man
   const dropped: number[] = [];
   // Table 1 can't be evicted.
   const owners = [0, 1, 2, 3, 4].map((id) => (
-    { maybeDropTable: () => id !== 1 && dropped.push(id) > 0 }
+    { topicName: "t", maybeDropTable: () => id !== 1 && dropped.push(id) > 0 }
   ));
   const use = (id: number, memoryBytes = 100) =>
     budget.markUsed(owners[id]!, {
@@ -35,19 +35,20 @@ Deno.test("ProducerBudget evicts the least recently used tables, and only as man
 /** Holds about 1,000 producers with one batch each. */
 const POOL_BYTES = 240_000;
 
-/** Creates four tables that can't be evicted. */
+/** Creates four tables of one topic and one of another, which can't be evicted. */
 async function setUp() {
   const { clock } = await openWriter([1]);
   const budget = new ProducerBudget(clock, POOL_BYTES);
-  const owners = [0, 1, 2, 3].map(() => ({
+  const owners = ["t", "t", "t", "t", "other"].map((topicName) => ({
+    topicName,
     table: new ProducerTable(),
     maybeDropTable: () => false,
   }));
   let offset = 0;
   let lastId = 100;
   /** Returns whether the batch is a duplicate, or "refused". */
-  const send = (id: number, { baseSequence = 0, tag = 1 } = {}) => {
-    const owner = owners[id % owners.length]!;
+  const send = (id: number, { baseSequence = 0, tag = 1, table = id % 4 } = {}) => {
+    const owner = owners[table]!;
     const batch = {
       producerId: BigInt(id),
       producerEpoch: 0,
@@ -56,7 +57,8 @@ async function setUp() {
       leaderEpoch: tag,
     };
     try {
-      const at = { offset: ++offset, nowMs: clock.nowMs(), overuse: budget.overuse };
+      const tryAdmit = (tag: number) => budget.tryAdmit(owner, tag);
+      const at = { offset: ++offset, nowMs: clock.nowMs(), tryAdmit };
       return owner.table.accept(batch, at) !== offset;
     } catch (error) {
       assert.match(`${error}`, /node has too many idempotency keys/);
@@ -102,8 +104,9 @@ Deno.test("ProducerBudget bounds a flood, and retains other users, steady produc
     });
   }
   const lastId = await run({ perSecond: 100, seconds: 290 });
-  assert.ok(budget.usedBytes < 5.2 * POOL_BYTES, `${budget.usedBytes} bytes`);
+  assert.ok(budget.usedBytes < 6.6 * POOL_BYTES, `${budget.usedBytes} bytes`);
   assert.ok(await limitUsage(budget, "short_lived_producers") > 0.9, "check notes it");
+  for (let id = 1e6; send(id) === false; id++) assert.ok(id < 1e6 + 10, "only a few are due");
   assert.deepEqual([send(101), send(lastId), send(3, { tag: 2 })], [true, "refused", false]);
   await run({ perSecond: 1, seconds: 100 });
   assert.deepEqual([send(1, { tag: 2 }), send(2), send(4), send(lastId)], [
@@ -113,4 +116,15 @@ Deno.test("ProducerBudget bounds a flood, and retains other users, steady produc
     false,
   ]);
   assert.equal(table.transactionOf(8n), null);
+});
+
+Deno.test("ProducerBudget slows a flood down in each second, and spares other topics", async () => {
+  const { run, send } = await setUp();
+  await run({ perSecond: 100, seconds: 60 });
+  for (let second = 0, id = 1e6; second < 400; second++) {
+    const admitted = Array.from({ length: 100 }, () => send(++id)).filter((each) => each === false);
+    assert.ok(admitted.length > 0 || second % 5 === 0, `nothing is admitted in second ${second}`);
+    if (second % 10 === 0) assert.equal(send(++id, { table: 4 }), false);
+    await run({ perSecond: 0, seconds: 1 });
+  }
 });

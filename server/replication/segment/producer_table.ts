@@ -44,10 +44,13 @@ import {
   OutOfOrderSequenceError,
   type ProducerDescription,
   ProducerFencedError,
+  TOO_MANY_PRODUCERS,
   type TransactionNumber,
   UnavailableError,
 } from "../../common/mod.ts";
-import { SEQUENCE_HINTS, SEQUENCE_MODULUS, SERVER_EPOCH } from "../../records/mod.ts";
+import { ProducerPace } from "./producer_pace.ts";
+import { keyTagOf, SEQUENCE_HINTS, SEQUENCE_MODULUS, SERVER_EPOCH } from "../../records/mod.ts";
+import { UNKNOWN_PREDECESSOR_ADVICE } from "../../../wire/batch_header.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
 /**
@@ -77,20 +80,17 @@ export const RETRY_WINDOW_MS = 300_000;
 /**
  * Size limit of a table, as `memoryBytes`. That is 150,000 idempotency keys. Above it, the users
  * with the most producers lose those that are older than {@link RETRY_WINDOW_MS}. If that isn't
- * enough, their new producers are refused.
+ * enough, their new producers are slowed down (`producer_pace.ts`).
  */
 export const TABLE_BYTES_MAX = 36_000_000;
-/**
- * Producers that start at sequence number 0 are admitted up to this multiple of a limit. An
- * idempotency key starts elsewhere, so a flood of keys doesn't lock out Kafka's clients.
- */
-const FIRST_BATCH_RATIO = 1.2;
+/** The reserve of a table for slowed producers, as a part of its limit. */
+const TABLE_RESERVE_RATIO = 0.25;
 /**
  * Above this size, producers are evicted at any age, because a snapshot must fit into one message
  * between nodes. Only admitted producers that each send more batches can fill a table so far.
  */
 const SNAPSHOT_TABLE_BYTES_MAX = 50_000_000;
-/** Interval between expiry scans while new producers are refused, in milliseconds. */
+/** Interval between expiry scans while new producers are slowed, in milliseconds. */
 export const FULL_SWEEP_MS = 5000;
 /** Number of new producers that triggers an expiry scan. */
 const SWEEP_EVERY = 10_000;
@@ -199,11 +199,20 @@ export interface ShortLivedProducer {
   readonly memoryBytes: number;
 }
 
-/**
- * The users that are above their fair share of a limit. Maps each one's tag to its use, as a
- * multiple of its share.
- */
-export type Overuse = ReadonlyMap<number, number>;
+/** Returns the pace that adds `reserveBytes` of new producers in {@link RETRY_WINDOW_MS}. */
+export function paceOf(reserveBytes: number, nowMs: number): ProducerPace {
+  const intervalMs = RETRY_WINDOW_MS * (PRODUCER_BYTES + BATCH_BYTES) / reserveBytes;
+  return new ProducerPace({ intervalMs, nowMs });
+}
+
+/** The circumstances of a batch. */
+export interface Arrival {
+  /** The offset at which it would be appended. */
+  readonly offset: number;
+  readonly nowMs: number;
+  /** Asks the node's memory limit to admit a new producer with this tag. Default: it does. */
+  readonly tryAdmit?: (tag: number) => boolean;
+}
 
 /**
  * The producer state of one open segment. Owned by `BatchAppender`. All `nowMs` values use one
@@ -230,8 +239,11 @@ export class ProducerTable {
   #sweptMs = -Infinity;
   /** Total number of retained batches. */
   #batches = 0;
-  /** As of the last expiry scan. `null` while the table is within its limit. */
-  #overuse: Overuse | null = null;
+  /**
+   * For each tag above its fair share, as of the last expiry scan. `null` while the table is within
+   * its limit.
+   */
+  #paces: ReadonlyMap<number, ProducerPace> | null = null;
 
   /** Number of producers. */
   get size(): number {
@@ -248,15 +260,12 @@ export class ProducerTable {
    * duplicate, and `offset` for a new batch. A new batch is recorded provisionally. The caller must
    * append it to the log and then call {@link commit}, or {@link undo} if the log rejected it.
    *
-   * @param options.overuse Of the node's memory for producers.
    * @throws {OutOfOrderSequenceError | ProducerFencedError | InvalidTransactionStateError}
    * @throws {UnavailableError} if the batch may have overtaken an earlier one, or if its producer
    * is new and doesn't fit. The producer must retry.
    */
-  accept(
-    batch: SequencedBatch,
-    { nowMs, offset, overuse }: { offset: number; nowMs: number; overuse?: Overuse | undefined },
-  ): number {
+  accept(batch: SequencedBatch, arrival: Arrival): number {
+    const { nowMs, offset } = arrival;
     const producer = this.#producers.get(batch.producerId);
     if (producer !== undefined) {
       validateEpoch(producer, batch);
@@ -266,7 +275,7 @@ export class ProducerTable {
     }
     validateSequence(producer, batch);
     if (producer === undefined && batch.producerEpoch !== SERVER_EPOCH) {
-      this.#admit(batch, { nowMs, overuse });
+      this.#admit(batch, arrival);
     }
     const added = this.#add(producer, batch, { offset, nowMs });
     if (added.tag !== (batch.leaderEpoch ?? 0)) this.unsavedTags++;
@@ -276,18 +285,13 @@ export class ProducerTable {
   }
 
   /** ⛔ Refuses a new producer, because evicting one that may still retry would store duplicates. */
-  #admit(
-    { baseSequence, leaderEpoch: tag = 0 }: SequencedBatch,
-    { nowMs, overuse }: { nowMs: number; overuse: Overuse | undefined },
-  ): void {
-    if (this.#overuse !== null && nowMs - this.#sweptMs >= FULL_SWEEP_MS) this.expire(nowMs);
-    const isOver = (uses: Overuse | null | undefined) =>
-      (uses?.get(tag) ?? 0) > (baseSequence === 0 ? FIRST_BATCH_RATIO : 1);
-    const isTableFull = isOver(this.#overuse);
-    if (!isTableFull && !isOver(overuse)) return;
+  #admit({ leaderEpoch: tag = 0 }: SequencedBatch, { nowMs, tryAdmit }: Arrival): void {
+    if (this.#paces !== null && nowMs - this.#sweptMs >= FULL_SWEEP_MS) this.expire(nowMs);
+    const isTableFull = this.#paces?.get(tag)?.tryAdmit(nowMs) === false;
+    if (!isTableFull && tryAdmit?.(tag) !== false) return;
     throw new UnavailableError(
-      `the ${isTableFull ? "partition" : "node"} has too many idempotency keys and producers ` +
-        "of the last five minutes: retry later, send more messages with each key, or " +
+      `the ${isTableFull ? "partition" : "node"} ${TOO_MANY_PRODUCERS} of the last five minutes: ` +
+        "retry later, use fewer keys, let each key write to fewer partitions, or " +
         (isTableFull ? "add partitions" : "raise --memory"),
     );
   }
@@ -426,9 +430,16 @@ export class ProducerTable {
     return oldest === undefined ? null : describe(oldest, nowMs);
   }
 
-  /** Adds a batch during log replay, without validation. */
+  /**
+   * Adds a batch during log replay, without validation. A stored batch has no tag, so a new
+   * producer counts as anonymous. Unless it starts at sequence number 0, it is almost always an
+   * idempotency key, which must not count against the producers without keys.
+   */
   replay(batch: SequencedBatch, at: { offset: number; nowMs: number }): void {
-    const producer = this.#add(this.#producers.get(batch.producerId), batch, at);
+    const known = this.#producers.get(batch.producerId);
+    const producer = this.#add(known, batch, at);
+    const isKey = known === undefined && batch.baseSequence > 0 && batch.producerEpoch === 0;
+    if (isKey) producer.tag = keyTagOf(0);
     this.#batches -= dropOld(producer);
   }
 
@@ -441,7 +452,13 @@ export class ProducerTable {
     this.#expireIdle(nowMs, PRODUCER_EXPIRY_MS);
     if (this.size > PRODUCERS_RETAINED) this.#expireIdle(nowMs, PRODUCER_IDLE_MS_MIN);
     this.#evict({ bytesMax: SNAPSHOT_TABLE_BYTES_MAX, beforeMs: Infinity });
-    this.#overuse = this.#evict({ bytesMax: TABLE_BYTES_MAX, beforeMs: nowMs - RETRY_WINDOW_MS });
+    const over = this.#evict({ bytesMax: TABLE_BYTES_MAX, beforeMs: nowMs - RETRY_WINDOW_MS });
+    this.#paces = over &&
+      new Map(
+        over.map((
+          tag,
+        ) => [tag, paceOf(TABLE_RESERVE_RATIO * TABLE_BYTES_MAX / over.length, nowMs)]),
+      );
     this.#sweepAt = this.size + SWEEP_EVERY;
     this.#sweptMs = nowMs;
   }
@@ -575,14 +592,14 @@ export class ProducerTable {
    *
    * @returns The users that are still above their share, or `null` if the table was small enough.
    */
-  #evict({ beforeMs, bytesMax }: { bytesMax: number; beforeMs: number }): Overuse | null {
+  #evict({ beforeMs, bytesMax }: { bytesMax: number; beforeMs: number }): number[] | null {
     if (this.memoryBytes <= bytesMax) return null;
     const users = Array.from(
       Map.groupBy(this.#producers.values(), ({ tag }) => tag),
       ([tag, all]) => ({ tag, all, bytes: all.reduce((sum, one) => sum + memoryBytesOf(one), 0) }),
     );
     const cap = fairCap(users.map(({ bytes }) => bytes), bytesMax);
-    const overuse = new Map<number, number>();
+    const overTags: number[] = [];
     for (let { all, bytes, tag } of users.filter(({ bytes }) => bytes > cap)) {
       const old = all.filter((each) => evictionMsOf(each) < beforeMs && !this.#open?.has(each));
       for (const producer of old.sort((a, b) => evictionMsOf(a) - evictionMsOf(b))) {
@@ -590,9 +607,9 @@ export class ProducerTable {
         bytes -= memoryBytesOf(producer);
         this.#remove(producer);
       }
-      if (bytes > cap) overuse.set(tag, bytes / cap);
+      if (bytes > cap) overTags.push(tag);
     }
-    return overuse;
+    return overTags;
   }
 
   #expireIdle(nowMs: number, idleMs: number): void {
@@ -710,7 +727,7 @@ function validateSequence(producer: Producer | undefined, batch: SequencedBatch)
   if (batch.baseOffset === SEQUENCE_HINTS.isOldest) return;
   throw new UnavailableError(
     `the batch before sequence number ${sequence} of producer ${id} is unknown: ` +
-      "retry, starting with the oldest unacknowledged batch",
+      UNKNOWN_PREDECESSOR_ADVICE,
   );
 }
 

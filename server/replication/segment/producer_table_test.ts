@@ -268,8 +268,16 @@ Deno.test("A full ProducerTable keeps each key for five minutes, and refuses the
   assert.ok(id > 150_000);
   assert.equal(accept(1, { nowMs: 299_000 }), 1);
   assert.equal(accept(-1 >>> 0, { nowMs: 299_001, tag: -5 }), 299_001, "another user");
-  assert.equal(accept(-2 >>> 0, { nowMs: 299_002, baseSequence: 0 }), 299_002, "a Kafka client");
+  assert.equal(accept(-2 >>> 0, { nowMs: 299_010 }), 299_010, "the next one that is due");
   assert.equal(accept(id, { nowMs: 330_000 }), 330_000);
   assert.equal(accept(30_001, { nowMs: 330_001 }), 30_001);
   assert.equal(accept(0, { nowMs: 330_002 }), 0);
+});
+
+Deno.test("ProducerTable.replay() keeps idempotency keys apart from other producers", () => {
+  const table = new ProducerTable();
+  table.replay(batchOf(0, 1, { id: 1n }), { offset: 0, nowMs: 0 });
+  table.replay(batchOf(1, 1, { id: 1n }), { offset: 1, nowMs: 0 });
+  table.replay(batchOf(123_456, 1, { id: 2n }), { offset: 2, nowMs: 0 });
+  assert.deepEqual([table.shortLived(1n)?.tag, table.shortLived(2n)?.tag], [0, -1]);
 });

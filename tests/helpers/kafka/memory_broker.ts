@@ -283,6 +283,7 @@ export class MemoryBroker implements Partial<Broker> {
       topicId,
       settings: settings as TopicDescription["settings"],
       ownSettings: settings as TopicDescription["settings"],
+      earlierCounts: [],
       replicationFactor: Number(settings["replication.factor"] ?? 1),
       partitions: partitions.map((_, index) => ({
         index,

@@ -20,7 +20,7 @@ import type { KnownHighWatermarks } from "../checks/known_high_watermarks.ts";
 import type { Shape } from "../shape.ts";
 import type { Transcript } from "../transcript.ts";
 import type { ReceivedResponse, SentRequest } from "../../../server/protocols/kafka/client/mod.ts";
-import { ERROR_CODES } from "../../../server/protocols/kafka/codec/error_codes.ts";
+import { ERROR_CODES } from "../../../wire/kafka_error_codes.ts";
 import type { ApiName } from "../../../server/protocols/kafka/frames.ts";
 
 const RETRY_MS = 100;

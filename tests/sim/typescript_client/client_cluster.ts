@@ -14,6 +14,14 @@ import { CLIENT_PORT } from "../machine.ts";
 /** Stands for a Produce request of Kafka's protocol among the request lines. */
 export const KAFKA_PRODUCE = "Produce";
 
+/** The ways that batches take. A client with URLs uses HTTP. */
+export const WAYS = ["kafka", "http"] as const;
+
+/** Whether a request line is that of a produce request, on either way. */
+export function isProduce(line: string): boolean {
+  return line === KAFKA_PRODUCE || /^POST .*\/(batches|produce)\?/.test(line);
+}
+
 /** See {@link clientCluster}. */
 export interface ClientCluster extends DirectedCluster {
   readonly client: WalrusClient;
@@ -23,6 +31,8 @@ export interface ClientCluster extends DirectedCluster {
   readonly requests: string[];
   /** Number of connections that the client has opened. */
   readonly connections: () => number;
+  /** The most requests that the client has written to a connection between two reads. */
+  readonly pipelinedMax: () => number;
   /**
    * While `isLost` returns true for a request line, the connection breaks when the response
    * arrives.
@@ -32,7 +42,11 @@ export interface ClientCluster extends DirectedCluster {
 
 /** Runs a test in simulated time, with a client of all nodes and the topic `t`. */
 export async function clientCluster(
-  { nodes = 1, settings = "", ...options }: ClientOptions & { nodes?: number; settings?: string },
+  { nodes = 1, settings = "", way = "kafka", ...options }: ClientOptions & {
+    nodes?: number;
+    settings?: string;
+    way?: typeof WAYS[number];
+  },
   test: (cluster: ClientCluster) => Promise<void>,
 ): Promise<void> {
   const cluster = await startedCluster("our client", {
@@ -46,29 +60,37 @@ export async function clientCluster(
   const requests: string[] = [];
   const faults: ClientCluster["faults"] = { isLost: () => false };
   let connections = 0;
+  let pipelinedMax = 0;
   const network: Pick<Network, "connect"> = {
     connect: async (...all) => {
       const connection = await wires.connect(...all);
       connections++;
       let isLost = false;
+      let pipelined = 0;
       return {
         remote: connection.remote,
         close: () => connection.close(),
         write: (bytes) => {
           const head = new TextDecoder().decode(bytes.subarray(0, 300));
-          const isKafka = head.startsWith("\0") && bytes[5] === 0 && bytes[7] === 3;
+          const isKafka = head.startsWith("\0") && bytes[5] === 0 && bytes[7] === 8;
           const line = isKafka ? KAFKA_PRODUCE : /^(\w+ \/v1\S+) HTTP/.exec(head)?.[1];
-          if (line !== undefined) isLost = requests.push(line) > 0 && faults.isLost(line);
+          if (line !== undefined) {
+            isLost = (requests.push(line) > 0 && faults.isLost(line)) || isLost;
+          }
+          if (isKafka) pipelinedMax = Math.max(pipelinedMax, ++pipelined);
           return connection.write(bytes);
         },
         read: async (into) => {
           const count = await connection.read(into);
+          pipelined = 0;
           return isLost ? null : count;
         },
       };
     },
   };
-  const addresses = machines.map(({ host }) => ({ host, port: CLIENT_PORT }));
+  const addresses = machines.map(({ host }) =>
+    `${way === "http" ? "http://" : ""}${host}:${CLIENT_PORT}`
+  );
   const client = await clock.settle(
     WalrusClient.connect(addresses, { clock, network, ...options }),
   );
@@ -81,6 +103,7 @@ export async function clientCluster(
     faults,
     requests,
     connections: () => connections,
+    pipelinedMax: () => pipelinedMax,
   });
   await clock.settle(run.finally(() => client.close()), { maxMs: 180_000 });
   cluster.finish();

@@ -7,7 +7,7 @@ import {
 } from "../../../client/errors.ts";
 import { ReceivedMessage, WalrusClient } from "../../../client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
-import { clientCluster, valuesOf } from "./client_cluster.ts";
+import { clientCluster, isProduce, valuesOf, WAYS } from "./client_cluster.ts";
 import { sendHttp } from "../clients/http_client.ts";
 import { CLIENT_PORT } from "../machine.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
@@ -15,7 +15,6 @@ import { SeededRandom } from "../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
-const isProduce = (line: string) => /^POST .*batches/.test(line);
 const stored = async (client: WalrusClient) =>
   valuesOf(await Array.fromAsync(client.tail("t", { from: "earliest", follow: false })));
 
@@ -55,22 +54,26 @@ Deno.test("produce() preserves keys, headers and timestamps, and partitions keys
     ]);
   }));
 
-Deno.test("produce() stores a batch only once if its responses are lost", () =>
-  clientCluster({}, async ({ client, faults, requests }) => {
-    faults.isLost = (line) => isProduce(line) && requests.filter(isProduce).length <= 3;
-    assert.equal((await client.produce("t", ["a", "b"])).offset, 0);
-    assert.equal(requests.filter(isProduce).length, 4);
-    assert.deepEqual(await stored(client), ["a", "b"]);
-  }));
+for (const way of WAYS) {
+  Deno.test(`produce() stores a batch only once if its responses are lost (${way})`, () =>
+    clientCluster({ way }, async ({ client, faults, requests }) => {
+      faults.isLost = (line) => isProduce(line) && requests.filter(isProduce).length <= 3;
+      assert.equal((await client.produce("t", ["a", "b"])).offset, 0);
+      assert.equal(requests.filter(isProduce).length, 4);
+      assert.deepEqual(await stored(client), ["a", "b"]);
+    }));
+}
 
-Deno.test("produce() does not mistake a new batch for a duplicate of an abandoned one", () =>
-  clientCluster({ timeoutMs: 2000 }, async ({ client, faults }) => {
-    faults.isLost = isProduce;
-    await assert.rejects(client.produce("t", "in doubt"), OutcomeUnknownError);
-    faults.isLost = () => false;
-    assert.equal((await client.produce("t", "next")).offset, 1);
-    assert.deepEqual(await stored(client), ["in doubt", "next"]);
-  }));
+for (const way of WAYS) {
+  Deno.test(`produce() does not mistake a new batch for a duplicate of an abandoned one (${way})`, () =>
+    clientCluster({ way, timeoutMs: 2000 }, async ({ client, faults }) => {
+      faults.isLost = isProduce;
+      await assert.rejects(client.produce("t", "in doubt"), OutcomeUnknownError);
+      faults.isLost = () => false;
+      assert.equal((await client.produce("t", "next")).offset, 1);
+      assert.deepEqual(await stored(client), ["in doubt", "next"]);
+    }));
+}
 
 Deno.test("produce() fails only the rejected call of a batch", () =>
   clientCluster({ settings: "cleanup.policy=compact" }, async ({ client }) => {
@@ -113,18 +116,20 @@ Deno.test("produce() continues after the topic is recreated", () =>
     assert.equal((await client.produce("t", "c")).offset, 0);
   }));
 
-Deno.test("produce() and fetch() do not open a connection per partition", () =>
-  clientCluster({ settings: "partitions=200" }, async ({ client, connections }) => {
-    const names = Array.from({ length: 200 }, (_, partition) => `t/${partition}`);
-    await Promise.all(names.map((name) => client.produce(name, "x")));
-    assert.ok(connections() <= 9, `${connections()} after producing`);
-    await Promise.all(names.map((name) => client.fetch(name, 0)));
-    assert.ok(connections() <= 130, `${connections()} after fetching`);
-  }));
+for (const way of WAYS) {
+  Deno.test(`produce() and fetch() do not open a connection per partition (${way})`, () =>
+    clientCluster({ way, settings: "partitions=200" }, async ({ client, connections }) => {
+      const names = Array.from({ length: 200 }, (_, partition) => `t/${partition}`);
+      await Promise.all(names.map((name) => client.produce(name, "x")));
+      assert.ok(connections() <= 9, `${connections()} after producing`);
+      await Promise.all(names.map((name) => client.fetch(name, 0)));
+      assert.ok(connections() <= 130, `${connections()} after fetching`);
+    }));
+}
 
 Deno.test("produce() settles each batch of a combined request, and stores it once if the response is lost", () =>
   clientCluster(
-    { settings: "partitions=40 cleanup.policy=compact" },
+    { settings: "partitions=40 cleanup.policy=compact", way: "http" },
     async ({ client, faults }) => {
       let losses = 0;
       faults.isLost = (line) => line.includes("/produce?") && ++losses <= 3;
@@ -143,23 +148,25 @@ Deno.test("produce() settles each batch of a combined request, and stores it onc
     },
   ));
 
-Deno.test("produce() does not delay the partitions of other leaders while one is unreachable", () =>
-  clientCluster(
-    { nodes: 3, settings: "partitions=90 replication.factor=1" },
-    async ({ client, clock, network }) => {
-      await sleep(clock, 1000);
-      network.partition(["n3"], ["n1", "n2"]);
-      let done = 0;
-      const calls = Array.from(
-        { length: 90 },
-        (_, i) => client.produce(`t/${i}`, "x").then(() => done++),
-      );
-      await sleep(clock, 200);
-      assert.equal(done, 60);
-      network.healAll();
-      await Promise.all(calls);
-    },
-  ));
+for (const way of WAYS) {
+  Deno.test(`produce() does not delay the partitions of other leaders while one is unreachable (${way})`, () =>
+    clientCluster(
+      { way, nodes: 3, settings: "partitions=90 replication.factor=1" },
+      async ({ client, clock, network }) => {
+        await sleep(clock, 1000);
+        network.partition(["n3"], ["n1", "n2"]);
+        let done = 0;
+        const calls = Array.from(
+          { length: 90 },
+          (_, i) => client.produce(`t/${i}`, "x").then(() => done++),
+        );
+        await sleep(clock, 200);
+        assert.equal(done, 60);
+        network.healAll();
+        await Promise.all(calls);
+      },
+    ));
+}
 
 Deno.test("POST produce rejects a body that doesn't match its partitions", () =>
   clientCluster({ settings: "partitions=2" }, async (cluster) => {
@@ -181,16 +188,12 @@ Deno.test("POST produce rejects a body that doesn't match its partitions", () =>
   }));
 
 for (const seed of testSeeds(4)) {
-  Deno.test(`Overlapping batches are stored once and in order, despite faults (seed ${seed})`, () =>
-    clientCluster({ nodes: 3, timeoutMs: 60_000 }, async ({ client, clock, faults, machines }) => {
+  Deno.test(`Pipelined batches are stored once and in order, despite faults (seed ${seed})`, () =>
+    clientCluster({ nodes: 3, timeoutMs: 60_000 }, async (cluster) => {
+      const { client, clock, faults, machines, pipelinedMax } = cluster;
       const random = new SeededRandom(seed);
-      let [inFlight, inFlightMax] = [0, 0];
       await client.produce("t", "first");
-      faults.isLost = (line) => {
-        if (isProduce(line)) inFlightMax = Math.max(inFlightMax, ++inFlight);
-        clock.after(0.1, () => inFlight = 0);
-        return isProduce(line) && random.chance(0.15);
-      };
+      faults.isLost = (line) => isProduce(line) && random.chance(0.15);
       const victim = machines[random.below(3)]!;
       clock.after(random.between(0, 60), () => victim.kill());
       const values = Array.from({ length: 60 }, (_, i) => `${i}`);
@@ -198,11 +201,11 @@ for (const seed of testSeeds(4)) {
       const places = await client.produceMany("t", padded);
       assert.deepEqual(places.map(({ offset }) => offset), values.map((_, i) => i + 1));
       assert.deepEqual(await stored(client), ["first", ...values]);
-      assert.ok(inFlightMax > 1 && inFlightMax <= 5, `${inFlightMax} batches began at once`);
+      assert.ok(pipelinedMax() > 1 && pipelinedMax() <= 5, `${pipelinedMax()} batches in flight`);
     }));
 }
 
-Deno.test("produceMany() fails only the rejected message of overlapping batches", () =>
+Deno.test("produceMany() fails only the rejected message of pipelined batches", () =>
   clientCluster({}, async ({ client }) => {
     await client.produce("t", "first");
     const messages = Array.from({ length: 30 }, (_, i) => (

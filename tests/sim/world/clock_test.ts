@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../world/clock.ts";
 import { SimClock, SimStalledError } from "./clock.ts";
-import { saltedPassword } from "../../../client/scram_keys.ts";
+import { saltedPassword } from "../../../wire/scram_keys.ts";
 
 Deno.test("SimClock runs events in time order, and simultaneous events in insertion order", async () => {
   const clock = new SimClock();

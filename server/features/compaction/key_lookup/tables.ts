@@ -6,6 +6,7 @@
  * @module
  */
 
+import { TOMBSTONE_COPY_HEADER } from "../../../../wire/mod.ts";
 import { Buffer } from "node:buffer";
 import { bisect, type Clock, type Random } from "../../../../world/mod.ts";
 import {
@@ -43,14 +44,6 @@ const READS_MAX = 16;
  * afterwards.
  */
 const UPDATE_WAIT_MS_MAX = 10_000;
-
-/**
- * A deletion is copied to each partition that contains the key. This header marks such a copied
- * tombstone, and its value is the partition of the original tombstone. A copy deletes the key only
- * in its own partition. So it never hides a later write to another partition, whatever the
- * timestamps are.
- */
-export const TOMBSTONE_COPY_HEADER = "__tombstone.copy.of";
 
 /** Dependencies of {@link Tables}. */
 export interface TablesDeps {

@@ -14,7 +14,6 @@ import type { Broker } from "../../../broker/mod.ts";
 import { BufferedResponse, type RouteRequest } from "./exchange.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
-import type { BatchOrder } from "./batch_order.ts";
 import type { TimeSpanCache } from "./time_spans.ts";
 import type { HttpDeps } from "./http_deps.ts";
 import { decodeName, freeNameOf, NameEncoding } from "./path_names.ts";
@@ -29,7 +28,6 @@ export interface AppEnv {
   Bindings: {
     session: HttpSession;
     largeValues: LargeValueSink;
-    batchOrder: BatchOrder;
     timeSpans: TimeSpanCache;
   };
   /** The authenticated client. */

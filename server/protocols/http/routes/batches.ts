@@ -16,7 +16,7 @@ import {
   type CommittedBatches,
   committedBatchesOf,
 } from "../../../records/mod.ts";
-import { partitionName } from "../../../metadata/mod.ts";
+import { isCompacted, partitionName } from "../../../metadata/mod.ts";
 import { PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
 import { longPoll, type OrderedAppends } from "../../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../../features/queues/mod.ts";
@@ -57,6 +57,9 @@ export const BATCH_ROUTES: readonly Route[] = [
         producerId: z.string().describe("Up to 19 digits"),
         topicId: z.string(),
         hasConnectionQuota: z.boolean().describe("Whether the user's connections are limited"),
+        earlierCounts: z.array(count).describe(
+          "If the topic is compacted, the partition counts that it has had before",
+        ),
         partitionCount: count,
         leaders: z.array(count.nullable()).describe(
           "The leader of each partition; null if it is unavailable",
@@ -66,11 +69,16 @@ export const BATCH_ROUTES: readonly Route[] = [
     ),
   }, async ({ access, broker, params: { topic }, session }) => {
     await broker.partitions.forKey(topic, { key: null, connection: 0 });
-    const { partitions, topicId } = await requireTopic(broker, topic);
+    const { earlierCounts, partitions, settings, topicId } = await requireTopic(broker, topic);
     const leaders = partitions.map(({ leader }) => leader);
     const producerId = `${broker.newProducerId()}`;
     const hasConnectionQuota = session.client.budgets.hasConnectionQuota(access.user);
-    return { producerId, topicId, hasConnectionQuota, partitionCount: leaders.length, leaders };
+    const layout = {
+      earlierCounts: isCompacted({ settings }) ? [...earlierCounts] : [],
+      partitionCount: leaders.length,
+      leaders,
+    };
+    return { producerId, topicId, hasConnectionQuota, ...layout };
   }),
 
   route("POST /v1/topics/{topic}/batches", {
@@ -207,14 +215,13 @@ async function append(
   batch: Uint8Array,
   { appends, call, partition }: { appends: OrderedAppends; call: RouteCall; partition: string },
 ): Promise<number> {
-  const { access, context, deps, session: { client: { clock } } } = call;
+  const { deps, session: { client: { clock } } } = call;
   const header = checkProducedBatch(checkBatchSize(batch, deps), deps.crc32c);
   if (header.codec === "none" && mayHaveText(batch, DELIVER_AFTER)) {
     await deps.decompression.next();
     checkHeaders(batch, { ...deps, dateMs: clock.wallMs() });
   }
-  const arrival = { appends, clock, header, partition, user: access.keyScope };
-  return await context.env.batchOrder.append(batch, arrival);
+  return await appends.append(partition, batch);
 }
 
 /** A string's search is native, and ten times as fast as a buffer's. */

@@ -13,6 +13,7 @@ import {
   encodeFieldsInSteps,
   WireReader,
   WireWriter,
+  writeRequestHeader,
 } from "../codec/mod.ts";
 import { type ApiName, APIS, NO_FIELDS, type Request, type RequestOf } from "../frames.ts";
 
@@ -47,12 +48,7 @@ export function* encodeRequestInSteps(
 ): Steps<readonly Uint8Array[]> {
   const isFlexible = version >= schema.flexible;
   const writer = new WireWriter();
-  writer.int16(schema.key);
-  writer.int16(version);
-  writer.int32(correlationId);
-  const name = clientId === null ? null : new TextEncoder().encode(clientId);
-  writer.int16(name?.length ?? -1);
-  writer.raw(name ?? new Uint8Array(0));
+  writeRequestHeader(writer, { key: schema.key, version, correlationId, clientId });
   if (isFlexible) writer.unsigned(0);
   // Unchecked cast: the body's type is derived from the same schema as the fields.
   yield* encodeFieldsInSteps(schema.request, body as never, writer, { version, isFlexible });

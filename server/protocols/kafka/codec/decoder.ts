@@ -16,7 +16,7 @@ import {
   type TypeLayout,
 } from "./layout.ts";
 import type { Decoded, Fields } from "./schema.ts";
-import type { WireReader } from "./wire.ts";
+import type { WireReader } from "../../../../wire/kafka_types.ts";
 
 /**
  * Maximum number of array elements in one message, across all arrays. A decoded element is many

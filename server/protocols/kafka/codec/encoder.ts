@@ -22,7 +22,7 @@ import {
   type TypeLayout,
 } from "./layout.ts";
 import type { Encodable, Fields } from "./schema.ts";
-import { lengthOf, WireWriter } from "./wire.ts";
+import { lengthOf, WireWriter } from "../../../../wire/kafka_types.ts";
 
 /** Maximum string length for which a loop is faster than `TextEncoder`. */
 const SHORT_TEXT_MAX = 50;

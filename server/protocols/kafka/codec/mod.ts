@@ -5,19 +5,19 @@
  * - `schema.ts` defines the schemas, which list a message's fields and versions. TypeScript types
  *   are derived from them.
  * - `encoder.ts` and `decoder.ts` generate the code for any schema, using the primitive types in
- *   `wire.ts`.
+ *   `wire/kafka_types.ts`.
  *
  * Decoding uses bounded memory and throws only typed errors, even on malformed input.
  *
- * Uses `world/` and `common/`.
+ * Uses `world/`, `wire/` and `common/`.
  *
  * @module
  */
 
 export * from "./decoder.ts";
 export * from "./encoder.ts";
-export * from "./error_codes.ts";
+export * from "../../../../wire/kafka_error_codes.ts";
 export { ELEMENTS_PER_STEP } from "./generated_code.ts";
 export * from "./layout.ts";
 export * from "./schema.ts";
-export * from "./wire.ts";
+export * from "../../../../wire/kafka_types.ts";

@@ -8,26 +8,15 @@
  * | int8 … int64 | 1, 2, 4, 8: signed                                                              |
  * | float64      | 8                                                                               |
  * | uuid         | 16                                                                              |
+ * | string       | an int16 length, or -1 for null, and UTF-8                                      |
  * | unsigned     | 1 to 5: a varint of 7-bit groups, lowest first; the high bit marks continuation |
  *
  * @module
  */
 
-import {
-  asBigInt64,
-  asInt8,
-  asU32,
-  ByteReader,
-  getInt16,
-  getInt32,
-  getInt64,
-  MalformedError,
-  putInt16,
-  putInt32,
-  putInt64,
-  putUuid,
-  wrapU32,
-} from "../../../../world/mod.ts";
+import { getInt16, getInt32, getInt64, putInt16, putInt32, putInt64 } from "../world/big_endian.ts";
+import { ByteReader, MalformedError, putUuid } from "../world/bytes.ts";
+import { asBigInt64, asInt8, asU32, wrapU32 } from "../world/fixed_width.ts";
 
 const DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
 /**
@@ -88,6 +77,11 @@ export class WireReader extends ByteReader {
   /** Decodes UTF-8. Invalid bytes become U+FFFD, as in Kafka. */
   text(lengthBytes: number): string {
     return DECODER.decode(this.raw(lengthBytes));
+  }
+
+  nullableString(): string | null {
+    const length = this.int16();
+    return length < 0 ? null : this.text(length);
   }
 }
 
@@ -182,6 +176,12 @@ export class WireWriter {
     this.int8(rest);
   }
 
+  string(value: string | null): void {
+    const bytes = Buffer.from(value ?? "");
+    this.int16(value === null ? -1 : bytes.length);
+    this.raw(bytes);
+  }
+
   /** The caller must not modify `bytes` until the message is sent. */
   raw(bytes: Uint8Array): void {
     if (bytes.length >= ZERO_COPY_BYTES_MIN) {
@@ -218,6 +218,17 @@ export class WireWriter {
     this.#end -= this.#start;
     this.#start = 0;
   }
+}
+
+/** Writes the header of a request, without its tagged fields. */
+export function writeRequestHeader(
+  writer: WireWriter,
+  header: { key: number; version: number; correlationId: number; clientId: string | null },
+): void {
+  writer.int16(header.key);
+  writer.int16(header.version);
+  writer.int32(header.correlationId);
+  writer.string(header.clientId);
 }
 
 /** Returns the total length of all slices, in bytes. */
