@@ -260,7 +260,10 @@ export class PartitionProducer {
         hasWaited = true;
         throw last;
       }
-      return await this.#attempt(head, " retries").catch((error) => Promise.reject(last = error));
+      return await this.#attempt(head, " retries").catch((error) => {
+        last = error;
+        throw error;
+      });
     }, { ...options, timeoutMs }).catch((error) => {
       // `retry` prefers an unknown outcome, which would hide a cause such as a changed password.
       throw error instanceof OutcomeUnknownError ? last : error;
