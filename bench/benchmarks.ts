@@ -22,15 +22,10 @@ export interface Benchmark {
 /** All benchmarks, keyed by their name in `deno task benchmarks NAME`. */
 export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   compare: {
-    summary: "this version compared with Kafka, Redis and another version",
+    summary: "this version compared with Kafka and another version",
     program: new URL("peers/main.ts", import.meta.url),
     hasDir: true,
     hasHelp: true,
-  },
-  "compare-storage": {
-    summary: "the storage engine compared with other engines",
-    program: new URL("peers/storage.ts", import.meta.url),
-    hasDir: true,
   },
   "compare-original": {
     summary: "the library compared with the original Walrus and RocksDB",

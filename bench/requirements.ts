@@ -20,7 +20,6 @@ const PROBES = {
     output: /^mke2fs (?!1\.([0-3]\d|4[0-6])\b)/,
     install: "e2fsprogs 1.47 or later",
   },
-  fio: { command: "fio --version", install: "fio" },
   java: { command: "javac -version", install: "a JDK (Debian: default-jdk-headless)" },
   kcat: { command: "kcat -V", install: "kcat" },
   losetup: { command: "losetup --version", install: "losetup (Debian: mount)" },

@@ -214,7 +214,7 @@ export const FEATURES: Readonly<Record<string, Feature>> = {
         sumOf(batchesOf(job), 5, (batch) => job.client.produce(job.topic, batch).then(() => 1))
       ),
       text: into((job) => {
-        const width = Math.min(5000, 5 * batchesOf(job)[0]!.length);
+        const width = Math.min(10_000, 5 * batchesOf(job)[0]!.length);
         return sumOf(job.values, width, (value) => job.client.put(job.topic, value).then(() => 1));
       }),
       async library(job) {

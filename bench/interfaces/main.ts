@@ -1,9 +1,10 @@
 /**
- * `deno task benchmarks interfaces [--only REGEX] [--seed TEXT] [--rounds 1] [--record]`: times
+ * `deno task benchmarks interfaces [--only REGEX] [--seed TEXT] [--rounds 3] [--record]`: times
  * each feature through each interface that offers it, on one node. It needs Linux.
  *
- * A row runs at a usual size and at ten times that, with messages of 200 bytes and of 100 KB, and
- * checks its result. The ways of one feature take turns, and a row shows its fastest round. The
+ * A row runs at a large size and at a tenth of that, with messages of 200 bytes and of 100 KB, and
+ * checks its result. The size grows until the feature's fastest way takes a second, so that neither
+ * the clock nor a program's start matters. The ways take turns, and a row shows its median. The
  * worst ratios come first. `--only` matches `FEATURE, SHAPE`. The seed is random by default.
  *
  * @module
@@ -25,6 +26,10 @@ import { type Job, type Shape, valuesOf, type Way } from "./job.ts";
 
 const GROWTH = 10;
 const MS_PER_TICK = 10;
+const RUN_MS_MIN = 1000;
+/** Bounds of the size that a run grows to. */
+const SCALE_MAX = 5;
+const INPUT_BYTES_MAX = 500e6;
 
 interface Run {
   readonly wallMs: number;
@@ -38,7 +43,7 @@ const { values: flags } = parseArgs({
   options: {
     only: { type: "string", default: "" },
     record: { type: "boolean" },
-    rounds: { type: "string", default: "1" },
+    rounds: { type: "string", default: "3" },
     seed: { type: "string", default: crypto.randomUUID().slice(0, 8) },
   },
 });
@@ -85,18 +90,30 @@ async function measure(way: Way, input: Pick<Job, "file" | "values">): Promise<R
   return run;
 }
 
-/** Returns the fastest run of each way. */
-async function measureAll(ways: readonly Way[], values: readonly string[]): Promise<Run[]> {
+/** Returns the median run of each way. */
+async function measureAll(
+  ways: readonly Way[],
+  values: readonly string[],
+  rounds = Number(flags.rounds),
+): Promise<Run[]> {
   const file = `${folder}/input`;
   await Deno.writeTextFile(file, `${values.join("\n")}\n`);
-  const best = new Map<Way, Run>();
-  for (let round = 0; round < Number(flags.rounds); round++) {
+  const runs = new Map(ways.map((way) => [way, [] as Run[]]));
+  for (let round = 0; round < rounds; round++) {
     for (const way of inTurn(ways, round)) {
-      const run = await measure(way, { file, values });
-      if (run.wallMs < (best.get(way)?.wallMs ?? Infinity)) best.set(way, run);
+      runs.get(way)!.push(await measure(way, { file, values }));
     }
   }
-  return ways.map((way) => best.get(way)!);
+  return ways.map((way) => runs.get(way)!.sort((a, b) => a.wallMs - b.wallMs)[rounds >> 1]!);
+}
+
+/** Warms the ways up, and returns the messages for their large runs. */
+async function calibrate(ways: readonly Way[], shape: Shape, count: number): Promise<string[]> {
+  const values = valuesOf(flags.seed, shape, GROWTH * count);
+  const fastestMs = Math.min(...(await measureAll(ways, values, 1)).map(({ wallMs }) => wallMs));
+  const inputBytes = values.length * values[0]!.length;
+  const scale = Math.min(RUN_MS_MIN / fastestMs, SCALE_MAX, INPUT_BYTES_MAX / inputBytes);
+  return scale <= 1 ? values : valuesOf(flags.seed, shape, GROWTH * Math.ceil(scale * count));
 }
 
 const rows: { ratio: number; cells: string[] }[] = [];
@@ -104,10 +121,9 @@ for (const [feature, { counts, ways }] of Object.entries(FEATURES)) {
   for (const [shape, count] of Object.entries(counts) as [Shape, number][]) {
     const name = `${feature}, ${shape}`;
     if (!name.match(flags.only)) continue;
-    const values = valuesOf(flags.seed, shape, GROWTH * count);
-    // The large runs come first, and so warm up the small ones.
+    const values = await calibrate(Object.values(ways), shape, count);
     const large = await measureAll(Object.values(ways), values);
-    const usual = await measureAll(Object.values(ways), values.slice(0, count));
+    const usual = await measureAll(Object.values(ways), values.slice(0, values.length / GROWTH));
     const vias = Object.keys(ways);
     const fastest = large.indexOf(large.toSorted((a, b) => a.wallMs - b.wallMs)[0]!);
     const peer = vias[0]!.startsWith("kcat") ? 0 : fastest;
@@ -128,6 +144,6 @@ const text = table([
   ["Feature", "Interface", "Rate", "Per second", "Node, µs", "Client, µs", "Node, MiB", "Growth"],
   ...rows.sort((a, b) => a.ratio - b.ratio).map(({ cells }) => cells),
 ]);
-const conditions = `${await describeBuild()}, seed ${flags.seed}, best of ${flags.rounds}`;
+const conditions = `${await describeBuild()}, seed ${flags.seed}, median of ${flags.rounds}`;
 console.log(`${text}\n\n${conditions}`);
 if (flags.record) publishTables("interfaces", { tables: [text], conditions });

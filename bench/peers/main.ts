@@ -13,18 +13,15 @@ import { RequirementError } from "../requirements.ts";
 import { summary } from "./comparison.ts";
 import { goalsReport, rowReport } from "./report.ts";
 import type { Row, Timing } from "./row.ts";
-import { get, latency, partitionsOn, put } from "./rows/appends.ts";
+import { get, latency, load, put } from "./rows/appends.ts";
 import { everyday, replay, SHAPE, VALUES, withLightClient } from "./rows/everyday.ts";
-import { consumer, load, producer } from "./rows/kafka.ts";
+import { consumer, producer } from "./rows/kafka.ts";
 import { sharesBy } from "./rows/queues.ts";
 import { smallTransactions, transactions } from "./rows/transactions.ts";
-import { DISK_RATE, measureRow, type Peer, type Results } from "./turns.ts";
-import { KafkaProtocol } from "./wire/kafka_protocol.ts";
+import { DISK_RATE, measureRow, type Results } from "./turns.ts";
 import { walrusWithoutReactor } from "./wire/no_reactor.ts";
-import { RedisProtocol } from "./wire/redis_protocol.ts";
-import { type Deployment, kafka, redis, walrus } from "./wire/servers.ts";
+import { type Deployment, kafka, type ServerKind, walrus } from "./wire/servers.ts";
 import { findSource } from "./wire/tools.ts";
-import { TOPIC, WalrusProtocol } from "./wire/walrus_protocol.ts";
 
 const { values } = parseArgs({
   args: Deno.args,
@@ -33,7 +30,6 @@ const { values } = parseArgs({
     other: { type: "string" },
     servers: { type: "string" },
     nodes: { type: "string" },
-    partitions: { type: "string", default: "10000" },
     rounds: { type: "string" },
     seconds: { type: "string" },
     "warm-up": { type: "string" },
@@ -42,7 +38,6 @@ const { values } = parseArgs({
     help: { type: "boolean", default: false },
   },
 });
-const partitions = numberOf("partitions");
 if (values.record && values.nodes !== undefined) {
   throw new Error("--record publishes the rows as they are defined: remove --nodes.");
 }
@@ -111,8 +106,6 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
       goals: { [RATE]: ["≥", 1], [CPU]: ["≤", 0.8] },
     }),
     producer,
-    partitions: partitionsOn({ nodes: 1, partitions }),
-    "partitions-3": partitionsOn({ nodes: 3, partitions }),
     latency,
     "small-transactions": smallTransactions,
     "shares-10": sharesBy(10),
@@ -120,7 +113,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
   reactor: {
     "reactor-put": reactorGain(put, ["256 × 1: messages/s", "256 × 1: µs per message"]),
     "reactor-latency": reactorGain(latency, ["5,000/s: p50 ms", "20,000/s: p50 ms"]),
-    "reactor-batches": reactorGain(load, ["batches/s", "µs per batch"]),
+    "reactor-batches": reactorGain(load, ["messages/s", "µs per message"]),
   },
 };
 const ROWS: Readonly<Record<string, Row>> = Object.assign({}, ...Object.values(GROUPS));
@@ -128,26 +121,15 @@ const ROWS: Readonly<Record<string, Row>> = Object.assign({}, ...Object.values(G
 const source = values.other === undefined ? undefined : await findSource(values.other);
 
 /** Returns the servers, keyed by their name in `--servers`. */
-function peersWith(deployment: Deployment): Record<string, Peer> {
-  const [text, produce] = [new WalrusProtocol(TOPIC), new KafkaProtocol(TOPIC)];
+function peersWith(deployment: Deployment): Record<string, ServerKind> {
   return {
-    ...source !== undefined &&
-      { other: { kind: walrus({ ...deployment, source }), protocol: text } },
-    walrus: { kind: walrus(deployment), protocol: text },
-    "no-io-uring": {
-      kind: walrus({ ...deployment, environment: { WALRUS_DISABLE_IO_URING: "1" } }),
-      protocol: text,
-    },
-    "no-reactor": { kind: walrusWithoutReactor(deployment), protocol: text },
-    "walrus-kafka": { kind: walrus(deployment), protocol: produce },
-    "walrus-3": { kind: walrus({ ...deployment, nodes: 3 }), protocol: text },
-    kafka: { kind: kafka(deployment), protocol: produce },
-    "kafka-sync": {
-      kind: kafka({ ...deployment, settings: ["log.flush.interval.messages=1"] }),
-      protocol: produce,
-    },
-    redis: { kind: redis("always"), protocol: new RedisProtocol() },
-    "redis-everysec": { kind: redis("everysec"), protocol: new RedisProtocol() },
+    ...source !== undefined && { other: walrus({ ...deployment, source }) },
+    walrus: walrus(deployment),
+    "no-io-uring": walrus({ ...deployment, environment: { WALRUS_DISABLE_IO_URING: "1" } }),
+    "no-reactor": walrusWithoutReactor(deployment),
+    "walrus-3": walrus({ ...deployment, nodes: 3 }),
+    kafka: kafka(deployment),
+    "kafka-sync": kafka({ ...deployment, settings: ["log.flush.interval.messages=1"] }),
   };
 }
 
@@ -158,7 +140,7 @@ function choose<T>(all: Readonly<Record<string, T>>, names: readonly string[]): 
   }));
 }
 
-function numberOf(flag: "nodes" | "partitions" | "rounds" | "seconds" | "warm-up"): number {
+function numberOf(flag: "nodes" | "rounds" | "seconds" | "warm-up"): number {
   const value = Number(values[flag]);
   const isWarmUp = flag === "warm-up";
   if (value > 0 || (isWarmUp && value === 0)) return value;
@@ -182,7 +164,6 @@ function printHelp(): void {
   --other VERSION   also measure this commit or source directory
   --servers A,B…    override the row's servers: other, ${Object.keys(peersWith({})).join(", ")}
   --nodes N         override the row's number of nodes
-  --partitions N    partition count for the many-partition rows (default: 10000)
   --rounds N        number of rounds (default: 5)
   --seconds S       duration of each load (default: 1.5)
   --warm-up S       warm-up time of a node (default: 9); tripled for Kafka, doubled for clusters

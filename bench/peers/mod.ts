@@ -8,10 +8,8 @@
 import { fileURLToPath } from "node:url";
 import { mustHave, type Requirement } from "../requirements.ts";
 
-/** The peers' names, in execution order. */
-const PEER_NAMES = ["pwrite_loop", "rocksdb", "walrus-rust"] as const;
 /** The name of a peer. */
-export type PeerName = typeof PEER_NAMES[number];
+export type PeerName = "rocksdb" | "walrus-rust";
 
 /** The workload of a peer. README.md lists the options that each peer supports. */
 export interface PeerWork {
@@ -57,8 +55,6 @@ const REASON_CHARACTERS_MAX = 300;
 export async function buildPeer(name: PeerName): Promise<BuiltPeer> {
   await Deno.mkdir(BUILD_DIRECTORY, { recursive: true });
   switch (name) {
-    case "pwrite_loop":
-      return await compile(name, "cc", ["-O2", "-Wall", "-Wextra"], ["-lpthread"], "pwrite_loop.c");
     case "rocksdb": {
       const libraries = ["-lrocksdb", "-lpthread"];
       return await compile(name, "c++", ["-O2", "-std=c++17"], libraries, "rocksdb_wal.cc");
@@ -66,13 +62,6 @@ export async function buildPeer(name: PeerName): Promise<BuiltPeer> {
     case "walrus-rust":
       return await buildWithCargo(name);
   }
-}
-
-/** Builds all peers. */
-export async function buildPeers(): Promise<BuiltPeer[]> {
-  const built: BuiltPeer[] = [];
-  for (const name of PEER_NAMES) built.push(await buildPeer(name));
-  return built;
 }
 
 /** Runs a peer in a temporary subdirectory of `directory`. */
@@ -109,32 +98,6 @@ export function peerArguments(work: PeerWork, directory: string): string[] {
     .flatMap(([name, value]) => [name, String(value)]);
 }
 
-/** Measures how fast fio writes one file of `sizeBytes` in blocks of 1 MiB. */
-export async function runFio(
-  options: { directory: string; sizeBytes: number; mode: "buffered, one sync" | "direct" },
-): Promise<{ ok: true; bytesPerSecond: number } | { ok: false; reason: string }> {
-  const dir = await Deno.makeTempDir({ dir: options.directory, prefix: "fio_" });
-  try {
-    const args = [
-      "--name=sequential",
-      "--rw=write",
-      "--bs=1M",
-      "--ioengine=psync",
-      "--output-format=json",
-      `--size=${options.sizeBytes}`,
-      `--filename=${dir}/file`,
-      ...(options.mode === "direct" ? ["--direct=1"] : ["--end_fsync=1"]),
-    ];
-    const { ok, output, reason } = await execute("fio", args, "fio");
-    if (!ok) return { ok: false, reason };
-    // The rate that fio reports excludes the final sync. This one includes it.
-    const { job_runtime, write } = JSON.parse(output).jobs[0];
-    return { ok: true, bytesPerSecond: write.io_bytes / (job_runtime / 1000) };
-  } finally {
-    await Deno.remove(dir, { recursive: true });
-  }
-}
-
 async function compile(
   name: PeerName,
   compiler: string,
@@ -146,7 +109,7 @@ async function compile(
   if (await isNewer(path, `${HERE}${source}`)) return { ok: true, name, path };
   const building = `${path}.${Deno.pid}`;
   const args = [...flags, "-o", building, `${HERE}${source}`, ...libraries];
-  const { ok, reason } = await execute(compiler, args, name === "rocksdb" ? "rocksdb" : "cc");
+  const { ok, reason } = await execute(compiler, args, "rocksdb");
   if (!ok) return { ok, name, reason };
   await Deno.rename(building, path);
   return { ok, name, path };
@@ -188,30 +151,3 @@ async function execute(
     return { ok: false, output: "", reason: (error as Error).message };
   }
 }
-
-async function tryAll(directory: string): Promise<void> {
-  const print = (line: string) => Deno.stdout.write(new TextEncoder().encode(`${line}\n`));
-  const works: PeerWork[] = [
-    { threads: 1, secondsMax: 2 },
-    { threads: 256, secondsMax: 2, count: 1_000_000 },
-    { threads: 10, secondsMax: 2, count: 3_000_000, sync: "none" },
-  ];
-  for (const peer of await buildPeers()) {
-    if (!peer.ok) {
-      await print(`${peer.name}: skipped: ${peer.reason}`);
-      continue;
-    }
-    for (const work of works) {
-      const result = await runPeer(peer, { directory, ...work });
-      const rate = Math.round(result.entries / result.seconds);
-      await print(`${JSON.stringify(work)} ${rate}/s ${JSON.stringify(result)}`);
-    }
-  }
-  for (const mode of ["buffered, one sync", "direct"] as const) {
-    await print(
-      `fio ${mode}: ${JSON.stringify(await runFio({ directory, sizeBytes: 2 ** 31, mode }))}`,
-    );
-  }
-}
-
-if (import.meta.main) await tryAll(Deno.args[0] ?? Deno.env.get("TMPDIR") ?? "/tmp");

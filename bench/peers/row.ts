@@ -7,10 +7,7 @@
 
 import { residentBytesOf } from "../../tests/process_usage.ts";
 import type { Java } from "./java.ts";
-import type { WireProtocol } from "./wire/protocol.ts";
-import { type LoadPlan, runLoad } from "./wire/load.ts";
 import { processorUs, type Server } from "./wire/server.ts";
-import type { Tools } from "./wire/servers.ts";
 
 /** Default message size, in bytes. */
 export const MESSAGE_BYTES = 726;
@@ -19,8 +16,6 @@ export const MEMORY = "peak memory per process, MiB";
 
 const MIB = 1024 * 1024;
 const MEMORY_EVERY_MS = 100;
-/** Unmeasured load before a measurement, as a fraction of the measurement's duration. */
-const SETTLE_SHARE = 0.15;
 /** Number of messages in the first turn, before the rate is known. */
 const FIRST_COUNT = 2000;
 /**
@@ -63,7 +58,7 @@ export interface Row {
   readonly java?: URL;
   /** Whether the program runs a second time, in {@link Turn.secondJava}. */
   readonly hasSecondJava?: boolean;
-  /** Whether CPU 0 is reserved for the load generator or the Java clients. */
+  /** Whether CPU 0 is reserved for the Java clients. */
   readonly isPinned?: boolean;
   /** Replaces the defaults of `--rounds`, `--seconds` and `--warm-up`. */
   readonly timing?: Timing;
@@ -84,8 +79,6 @@ export interface Row {
 export interface Turn {
   readonly name: string;
   readonly server: Server;
-  /** The server's native protocol for single appends. */
-  readonly protocol: WireProtocol;
   /** The round number, starting at 1. The warm-up is round 0. */
   readonly round: number;
   /** Approximate duration of each load. */
@@ -99,7 +92,6 @@ export interface Turn {
   readonly diskBytesPerSecondMax: number;
   /** Syncs the disk, and waits until all servers are idle. */
   untilQuiet(): Promise<void>;
-  readonly tools: Tools;
   readonly java: Java;
   /** For clients that must not share the garbage collections of the first process. */
   readonly secondJava: Java;
@@ -154,40 +146,4 @@ export async function metered<T>(
   const result = await work().finally(() => clearInterval(timer));
   look();
   return { result, us: processorUs(server) - beforeUs, mib };
-}
-
-/** Options of {@link generate}. The turn provides the defaults. */
-export type Load = Pick<LoadPlan, "connections" | "group"> & Partial<LoadPlan> & {
-  readonly protocol: WireProtocol;
-  /** See {@link named}. */
-  readonly name?: string;
-  /** The unit of the rate. Default: messages. */
-  readonly unit?: "message" | "batch";
-};
-
-/**
- * Runs the load generator, and records the rate, latencies and CPU time. Returns the rate and the
- * memory.
- */
-export async function generate(
-  turn: Turn,
-  load: Load,
-): Promise<{ perSecond: number; mib: number }> {
-  const { protocol, name = "", unit = "message" } = load;
-  const keep = (of: string, value: number) => turn.keep(named(name, of), value);
-  const { mib, result, us } = await metered(turn, () =>
-    runLoad(turn.tools.load, protocol, {
-      ports: turn.server.ports,
-      sizeBytes: MESSAGE_BYTES,
-      seconds: turn.seconds,
-      warmUpSeconds: SETTLE_SHARE * turn.seconds,
-      ...load,
-    }));
-  const each = unit === "batch" ? protocol.messagesPerRequest : 1;
-  keep(unit === "batch" ? "batches/s" : "messages/s", result.perSecond / each);
-  // If the server cannot keep up, its queue grows without bound.
-  keep("p50 ms", result.keepsUp ? result.p50Ms : Infinity);
-  keep("p99 ms", result.keepsUp ? result.p99Ms : Infinity);
-  keep(`µs per ${unit}`, us * each / (result.answered * protocol.messagesPerRequest));
-  return { perSecond: result.perSecond, mib };
 }

@@ -13,7 +13,6 @@ import { mustHave } from "../requirements.ts";
 import { inTurn, type Samples } from "./comparison.ts";
 import { startJava } from "./java.ts";
 import { Counts, type Row, type Timing, type Turn } from "./row.ts";
-import type { WireProtocol } from "./wire/protocol.ts";
 import { median } from "./wire/median.ts";
 import { processorUs, type Server } from "./wire/server.ts";
 import type { ServerKind } from "./wire/servers.ts";
@@ -35,12 +34,6 @@ const RATE_PROBE_WRITE_BYTES = 4 << 20;
 /** The key in {@link Results.noise} of the write rate of the host's disk. */
 export const DISK_RATE = "disk's write rate, MB/s";
 
-/** A server with its settings and its protocol. */
-export interface Peer {
-  readonly kind: ServerKind;
-  readonly protocol: WireProtocol;
-}
-
 /** Parameters of a row's run. */
 export interface Plan extends Timing {
   /** Directory for the servers' data. */
@@ -60,7 +53,7 @@ export interface Results {
 /** Measures a row. Skips servers that are not installed. @throws if a server fails. */
 export async function measureRow(
   row: Row,
-  peers: ReadonlyMap<string, Peer>,
+  peers: ReadonlyMap<string, ServerKind>,
   plan: Plan,
 ): Promise<Results> {
   const results: Results = { servers: new Map(), skipped: new Map(), noise: new Map() };
@@ -78,7 +71,7 @@ export async function measureRow(
         turn,
       ) => [
         { ...turn, seconds: warmUpTurnSeconds(plan) },
-        1000 * peers.get(turn.name)!.kind.warmUpFactor * plan.warmUpSeconds,
+        1000 * peers.get(turn.name)!.warmUpFactor * plan.warmUpSeconds,
       ]),
     ),
   );
@@ -115,10 +108,10 @@ function warmUpTurnSeconds({ seconds }: Timing): number {
 }
 
 /** Returns the total duration of a row's loads, including the warm-up. */
-function loadSeconds(peers: ReadonlyMap<string, Peer>, timing: Timing): number {
+function loadSeconds(peers: ReadonlyMap<string, ServerKind>, timing: Timing): number {
   const each = warmUpTurnSeconds(timing);
   const warmUpTurns = peers.values().reduce(
-    (sum, { kind }) => sum + (Math.ceil(kind.warmUpFactor * timing.warmUpSeconds / each) || 1),
+    (sum, kind) => sum + (Math.ceil(kind.warmUpFactor * timing.warmUpSeconds / each) || 1),
     1,
   );
   return warmUpTurns * each + peers.size * timing.rounds * timing.seconds;
@@ -143,7 +136,7 @@ async function warmUp(row: Row, remainingMs: Map<Turn, number>): Promise<void> {
 /** Returns a warm-up turn for each available server. */
 async function startAll(
   row: Row,
-  peers: ReadonlyMap<string, Peer>,
+  peers: ReadonlyMap<string, ServerKind>,
   { plan, results, stack }: {
     plan: Plan;
     results: Results;
@@ -152,13 +145,14 @@ async function startAll(
 ): Promise<Turn[]> {
   const { seconds } = plan;
   const { isPinned = false } = row;
-  const ofLoad = row.java ? "kafka" : "load";
-  const needs = [...peers.values()].flatMap(({ kind }) => kind.needs ?? []);
-  const { missing, tools } = await findTools(new Set([ofLoad, ...needs] as const));
+  const needs = [...peers.values()].flatMap((kind) => kind.needs ?? []);
+  const { missing, tools } = await findTools(
+    new Set(row.java ? ["kafka" as const, ...needs] : needs),
+  );
   await Deno.mkdir(plan.dir, { recursive: true });
   const started = [];
-  for (const [name, { protocol, kind }] of peers) {
-    const reason = missing.get(ofLoad) ?? (kind.needs && missing.get(kind.needs));
+  for (const [name, kind] of peers) {
+    const reason = (row.java && missing.get("kafka")) ?? (kind.needs && missing.get(kind.needs));
     if (reason) {
       results.skipped.set(name, reason);
       continue;
@@ -168,7 +162,7 @@ async function startAll(
     const folder = await Deno.realPath(await Deno.makeTempDir({ dir }));
     const server = stack.adopt(await kind.start({ folder, tools }), (server) => server.stop());
     results.servers.set(name, { version: server.version, samples: new Map() });
-    started.push({ name, server, protocol, dir, counts: new Counts(seconds) });
+    started.push({ name, server, dir, counts: new Counts(seconds) });
   }
   const java = row.java && started.length > 0
     ? stack.use(startJava(row.java, { ...tools, isPinned }))
@@ -183,7 +177,6 @@ async function startAll(
     seconds,
     diskBytesPerSecondMax: DISK_BYTES_MAX / loadSeconds(peers, plan),
     untilQuiet: () => untilQuiet(servers, own.dir),
-    tools,
     java: java!,
     secondJava: secondJava!,
     keep() {},
@@ -196,7 +189,7 @@ async function reserveFirstCpu(stack: AsyncDisposableStack): Promise<void> {
   const taskset = (...mask: string[]) => runProgram("taskset", ["-ap", ...mask, `${Deno.pid}`]);
   const all = /mask: (\w+)/.exec((await taskset()).replaceAll(",", ""))![1]!;
   const others = BigInt(`0x${all}`) & ~1n;
-  if (others === 0n) throw new Error("The load generator needs a dedicated CPU.");
+  if (others === 0n) throw new Error("The clients need a dedicated CPU.");
   await taskset(others.toString(16));
   stack.defer(async () => {
     await taskset(all);

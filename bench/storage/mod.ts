@@ -1,7 +1,6 @@
 /**
  * Benchmarks of the storage engine, which use only its public interface.
- * `deno task benchmarks storage` runs them, and `deno task benchmarks compare-storage` compares the
- * results with other engines.
+ * `deno task benchmarks storage` runs them.
  *
  * @module
  */

@@ -1,17 +1,12 @@
 import { deepEqual, match } from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { inFolder, skippable } from "../helpers/world/mod.ts";
-import { findTools } from "../../bench/peers/wire/tools.ts";
+import { inFolder } from "../helpers/world/mod.ts";
 import { runProgram } from "../processes.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-const whyNot = (await findTools(new Set(["load"]))).missing.get("load") ?? null;
 
 Deno.test({
-  ...skippable(
-    "The `compare` benchmark alternates between two versions, and leaves no data behind",
-    whyNot,
-  ),
+  name: "The `compare` benchmark alternates between two versions, and leaves no data behind",
   fn: () =>
     inFolder(async (dir) => {
       const text = await runProgram(Deno.execPath(), [
@@ -22,9 +17,7 @@ Deno.test({
         "--dir",
         dir,
         "--only",
-        "load,partitions",
-        "--partitions",
-        "100",
+        "load,put",
         "--other",
         ROOT,
         "--servers",
@@ -36,8 +29,8 @@ Deno.test({
         "--warm-up",
         "0",
       ]);
-      match(text, /^\| load +\| batches\/s +(\| [\d.,]+ \(.*\) +){2}\| ≥ 5,000: (met|MISSED)/m);
-      match(text, /^\| partitions +\| many ÷ other's one .* ≥ 0.5: (met|MISSED)/m);
+      match(text, /^\| load +\| messages\/s +(\| [\d.,]+ \(.*\) +){2}\| ≥ 450,000: (met|MISSED)/m);
+      match(text, /256 × 16: messages\/s/);
       match(text, /^Noise: CPU steal, %: [\d.]+ /m);
       deepEqual([...Deno.readDirSync(dir)], []);
     }),

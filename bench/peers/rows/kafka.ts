@@ -7,9 +7,8 @@
 
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { encodeBatch } from "../../../tests/helpers/records/mod.ts";
-import { generate, MEMORY, MESSAGE_BYTES, metered, type Row } from "../row.ts";
-import { fill, leaderPort } from "../topics.ts";
-import { KafkaProtocol } from "../wire/kafka_protocol.ts";
+import { MEMORY, MESSAGE_BYTES, metered, type Row } from "../row.ts";
+import { createTopic, fill } from "../topics.ts";
 
 const TOPIC = "batches";
 /** Number of messages in a 64 KiB batch of the Kafka producer. */
@@ -26,8 +25,6 @@ const READ_MESSAGES_PER_SECOND = 600_000;
 const CONSUMERS = 3;
 const TOOLS = new URL("./Tools.java", import.meta.url);
 
-const protocol = () => new KafkaProtocol(TOPIC, BATCH_MESSAGES);
-
 /** `kafka-producer-perf-test.sh`. */
 export const producer: Row = {
   title: "Java producer, batches of 64 KiB, messages of 726 B",
@@ -35,7 +32,7 @@ export const producer: Row = {
   java: TOOLS,
   compared: ["messages/s", "µs per message"],
   goals: { "messages/s ÷ kafka": ["≥", 1] },
-  prepare: ({ server }) => protocol().prepare(server.ports[0]!),
+  prepare: ({ server }) => createTopic(server, { name: TOPIC, partitions: 1 }),
   async load(turn) {
     const { counts, java, keep, server } = turn;
     const count = counts.of(TOPIC);
@@ -60,7 +57,7 @@ export const consumer: Row = {
   compared: ["messages/s", "messages/s after joining"],
   goals: { "messages/s ÷ kafka": ["≥", 1.2] },
   async prepare({ seconds, server }) {
-    await protocol().prepare(server.ports[0]!);
+    await createTopic(server, { name: TOPIC, partitions: 1 });
     const value = crypto.getRandomValues(new Uint8Array(MESSAGE_BYTES));
     const message = { timestampMs: Date.now(), key: null, value, headers: [] };
     const all = Array.from({ length: BATCH_MESSAGES }, (_, offset) => ({ ...message, offset }));
@@ -84,22 +81,5 @@ export const consumer: Row = {
     keep("messages/s after joining", CONSUMERS * count / joinedSeconds);
     keep("µs per message", us / (CONSUMERS * count));
     keep(MEMORY, mib);
-  },
-};
-
-/** The throughput that a producer with no CPU cost of its own would reach. */
-export const load: Row = {
-  title: "a repeated Produce request of 64 KiB, 5 in flight",
-  peers: ["kafka"],
-  compared: ["batches/s", "µs per batch"],
-  goals: {
-    "batches/s": ["≥", 5000],
-    "µs per batch": ["≤", 130],
-    [MEMORY]: ["≤", 143], // 150 MB
-  },
-  prepare: ({ server }) => protocol().prepare(server.ports[0]!),
-  async load(turn) {
-    const plan = { connections: 1, group: 5, ports: [await leaderPort(turn.server, TOPIC)] };
-    turn.keep(MEMORY, (await generate(turn, { ...plan, protocol: protocol(), unit: "batch" })).mib);
   },
 };

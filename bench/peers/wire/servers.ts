@@ -13,8 +13,6 @@ import type { Server } from "./server.ts";
 
 /** The paths of the executables. */
 export interface Tools {
-  /** The load generator. */
-  load: string;
   redis: string;
   /** The directory of Kafka's jars. */
   kafka: string;

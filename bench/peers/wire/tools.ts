@@ -13,13 +13,11 @@ import { existsSync } from "node:fs";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 const CACHE = `${ROOT}.cache/peers`;
-const LOAD_SOURCE = fileURLToPath(new URL("./load.c", import.meta.url));
 const KAFKA_VERSION = "4.4.0";
 const SLF4J_VERSION = "1.7.36";
 
 /** How each tool is found or built. */
 const FINDERS: Readonly<Record<keyof Tools, () => Promise<string>>> = {
-  load: () => compile("load", LOAD_SOURCE),
   redis: () => mustHave(["redis"]).then(() => "redis-server"),
   kafka: findKafka,
 };
@@ -30,11 +28,11 @@ export interface FoundTools {
   missing: Map<keyof Tools, string>;
 }
 
-/** Finds the tools, or builds them with the host's C compiler or Maven. */
+/** Finds the tools, or downloads them with Maven. */
 export async function findTools(names: ReadonlySet<keyof Tools>): Promise<FoundTools> {
   await Deno.mkdir(CACHE, { recursive: true });
   const missing = new Map<keyof Tools, string>();
-  const tools: Tools = { load: "", redis: "", kafka: "" };
+  const tools: Tools = { redis: "", kafka: "" };
   for (const name of names) {
     try {
       tools[name] = await FINDERS[name]();
@@ -43,16 +41,6 @@ export async function findTools(names: ReadonlySet<keyof Tools>): Promise<FoundT
     }
   }
   return { tools, missing };
-}
-
-async function compile(name: string, source: string): Promise<string> {
-  await mustHave(["cc"]);
-  const path = `${CACHE}/${name}`;
-  // Another test may be running the program.
-  const made = `${path}.${crypto.randomUUID()}`;
-  await runProgram("cc", ["-O2", "-Wall", "-Wextra", "-o", made, source]);
-  await Deno.rename(made, path);
-  return path;
 }
 
 /**
