@@ -34,7 +34,7 @@ import { openSegmentOf, type TopicInfo } from "../../metadata/mod.ts";
 import {
   type BatchesWaiter,
   type BatchResult,
-  Flow,
+  type Flow,
   type FlowControl,
   type OpenSegment,
   SMALL_BYTES_MAX,
@@ -266,7 +266,9 @@ export class PendingAppend implements BatchesWaiter {
       info === undefined ? NO_LEADER : openSegmentOf(info).leader,
     );
     // The first of many senders must not pay for all of them.
-    const payer = this.isShared && this.lengthBytes > SMALL_BYTES_MAX ? new Flow() : this.flow;
+    const payer = this.isShared && this.lengthBytes > SMALL_BYTES_MAX
+      ? this.flow.standIn()
+      : this.flow;
     this.#ticket = window.request(payer, {
       key: this.producer?.key ?? this.partition,
       lengthBytes: this.lengthBytes,

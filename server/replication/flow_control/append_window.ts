@@ -118,7 +118,7 @@ export class AppendWindow {
       this.#virtualTime += CREDIT_BYTES.idlePerMs * (requestedMs - this.#requestedMs);
     }
     this.#requestedMs = requestedMs;
-    const finish = this.#startOf(flow) + lengthBytes;
+    const finish = this.#startOf(flow) + Math.min(lengthBytes, flow.chargedBytesMax);
     flow.isHeavy = finish > this.#virtualTime;
     if (!flow.isHeavy && requestedMs - flow.heavyMs > RECENT_MS) light.lastMs = requestedMs;
     this.#limit.isStrict = requestedMs - light.lastMs < RECENT_MS;

@@ -4,10 +4,14 @@
  * @module
  */
 
+import { SMALL_BYTES_MAX } from "./limits.ts";
+
 /** Owns a sender's accounts in the append windows. A connection creates it. */
 export class Flow {
   /** Such a flow is never light, because no client waits for it. */
   readonly isBackground: boolean;
+  /** The most that one append takes from its share, in bytes. */
+  chargedBytesMax = Infinity;
   /** The virtual time up to which it has used its share, by window. */
   readonly finishes: Map<object, number> = new Map();
   /** Whether its last append exceeded its share. */
@@ -33,6 +37,17 @@ export class Flow {
 
   constructor({ isBackground = false }: { isBackground?: boolean } = {}) {
     this.isBackground = isBackground;
+  }
+
+  /**
+   * Returns the flow that pays for an append of several senders. The append waits like a small one
+   * of this flow. As a new flow of its full size, it would wait behind all that have credit.
+   */
+  standIn(): Flow {
+    const flow = new Flow();
+    flow.chargedBytesMax = SMALL_BYTES_MAX;
+    for (const [window, finish] of this.finishes) flow.finishes.set(window, finish);
+    return flow;
   }
 
   get isWaiting(): boolean {
