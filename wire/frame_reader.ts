@@ -75,6 +75,8 @@ export class FrameReader {
   maxFrameBytes: number;
   /** Announced length of the last frame that exceeded the limit. */
   announcedBytes = 0;
+  /** A retained buffer grows up to this size while reads fill it. The owner may change it. */
+  readAheadBytes = 0;
 
   readonly #isBigEndian: boolean;
   readonly #mayRetain: (bytes: number) => boolean;
@@ -144,7 +146,9 @@ export class FrameReader {
   get #isTooSmall(): boolean {
     const capacity = this.bytes.length;
     if (capacity < BUSY_BUFFER_BYTES) return true;
-    if (capacity >= BUSY_FRAMES * this.#lastFrameBytes) return false;
+    if (capacity >= BUSY_FRAMES * this.#lastFrameBytes && 2 * capacity > this.readAheadBytes) {
+      return false;
+    }
     if (this.#mayRetain(this.#nextCapacity())) return true;
     // By returning false, `mayRetain` removed this reader from the memory budget. Register the
     // current buffer again.
@@ -180,6 +184,11 @@ export class FrameReader {
     this.#consumed = headerEnd + length;
     this.end = this.#consumed;
     return "frame";
+  }
+
+  /** Makes {@link next} return the current frame again. */
+  unread(): void {
+    this.#consumed = this.start - FRAME_HEADER_BYTES;
   }
 
   /**

@@ -41,7 +41,6 @@ const REVIEWED: Readonly<Record<string, string>> = {
   "ffi/shim_symbols.ts": "descriptors; ranges are checked, and file offsets are doubles",
   "server/features/compaction/key_map.ts": "checked",
   "server/features/groups/spill/hash_index.ts": "checked",
-  "server/protocols/text/put_parser.ts": "checked",
   "server/records/lz4_frame.ts": "checksums",
   "storage/common/crc32c.ts": "checksums",
   "storage/disk/libc_calls.ts": "a descriptor and a constant; offsets have 64 bits",

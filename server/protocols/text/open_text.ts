@@ -8,7 +8,7 @@ import { IDLE_BUFFER_BYTES, TopicNames } from "../../../wire/mod.ts";
 import { assert } from "../../../world/mod.ts";
 import { IDLE_SESSION_BYTES_MAX, type OpenSession } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
-import { PutParser } from "./put_parser.ts";
+import { ReadAhead } from "./read_ahead.ts";
 
 assert(IDLE_BUFFER_BYTES <= IDLE_SESSION_BYTES_MAX, "the read buffer fits the idle session limit");
 
@@ -20,8 +20,8 @@ export interface TextDeps {
 /** Returns a factory for text protocol sessions. */
 export function openText(deps: TextDeps): OpenSession {
   const topics = new TopicNames();
-  const puts = new PutParser({ ...deps, topics });
+  const readAhead = new ReadAhead();
   let sessions = 0;
   return ({ connection, ...client }) =>
-    new ClientSession(connection, { ...client, ...deps, topics, puts, number: sessions++ });
+    new ClientSession(connection, { ...client, ...deps, topics, readAhead, number: sessions++ });
 }

@@ -16,7 +16,9 @@ Deno.test("ValueAppends makes one append per partition and responds to each requ
   const reads = fc.array(fc.array(sent, { minLength: 1, maxLength: 12 }), { maxLength: 4 });
   await fc.assert(
     fc.property(reads, fc.constantFrom("", "a"), async (reads, full) => {
-      const appends = new ValueAppends();
+      const writer = new ResponseWriter();
+      const connection = { flow: new Flow(), meter: new ClientMeter(undefined) };
+      const appends = new ValueAppends({ connection, writer, onDone: assert.fail });
       for (const requests of reads) {
         const expected = new ResponseWriter();
         const partitions = new Map<string, Uint8Array[]>();
@@ -27,17 +29,14 @@ Deno.test("ValueAppends makes one append per partition and responds to each requ
           if (partition === full) expected.error("disk full: no room");
           else expected.ok();
         }
-        const writer = new ResponseWriter();
+        writer.clear();
         const calls: unknown[] = [];
         const put = (partition: string, values: readonly Uint8Array[]) => {
           calls.push([partition, values]);
           if (partition === full) return Promise.reject(new DiskFullError("no room"));
           return Promise.resolve(100);
         };
-        await appends.finish({ put }, writer, {
-          flow: new Flow(),
-          meter: new ClientMeter(undefined),
-        });
+        await appends.start({ put, maybePut: () => false });
         assert.deepEqual(writer.bytes, expected.bytes);
         assert.deepEqual(calls, [...partitions]);
         assert.equal(appends.isEmpty, true);

@@ -10,7 +10,7 @@ import type { Broker } from "../../../server/broker/mod.ts";
 import type { AcceptedClient, SessionBudgets } from "../../../server/protocols/mod.ts";
 import { testAccess, testBudgets, testGuard, UNLIMITED_LOGIN } from "../protocols/mod.ts";
 import type { ClientSession } from "../../../server/protocols/text/client_session.ts";
-import { PutParser } from "../../../server/protocols/text/put_parser.ts";
+import { ReadAhead } from "../../../server/protocols/text/read_ahead.ts";
 
 /** Returns session options with their own memory budgets (`testBudgets`). */
 export function sessionOptions(
@@ -31,7 +31,7 @@ export function sessionOptions(
     number: 0,
     budgets: testBudgets(clock, budgets),
     topics,
-    puts: new PutParser({ maxFrameBytes, topics }),
+    readAhead: new ReadAhead(),
     clock,
     guard: testGuard(clock),
     acceptedMs: clock.nowMs(),

@@ -11,9 +11,9 @@ import { FakeConnection, FrozenClock, sessionOptions } from "../../../tests/help
 /** A fake broker with the topic `a`. Appends stay pending until the test settles them. */
 class SlowBroker implements Partial<Broker> {
   readonly partitions = unavailableBroker("not needed").partitions;
-  /** Pending appends from the fast path. */
+  /** Pending appends of `maybePut`. */
   readonly waiting: BatchWaiter[] = [];
-  /** The values appended through either path. */
+  /** The values appended through `maybePut` and `put`. */
   readonly short: string[] = [];
   readonly usual: string[] = [];
   #found: FetchedMessages = { bytes: new Uint8Array(0), count: 0 };
@@ -100,27 +100,24 @@ Deno.test("Each uncommitted PUT gets the error response", async () => {
   await ended;
 });
 
-Deno.test("Other requests use the general path, and later PUTs return to the fast path", async () => {
+Deno.test("A request waits for the PUTs before it, and a partial one for its remainder", async () => {
   const { broker, connection, ended } = open();
-  const others = [
-    ["PUT b 1"], // the broker may have to create this topic
-    ["PUT a 2", "PUT b 3"],
-    ["PUT a 4", "PING"],
-    Array.from({ length: 1030 }, (_, i) => `PUT a ${i}`),
-    ["PUT a"],
-  ];
-  for (const requests of others) {
-    const before = connection.responses.length;
-    connection.requests(...requests);
-    await turn();
-    assert.equal(connection.responses.length - before, requests.length, `${requests}`);
+  const frames = new RequestWriter();
+  for (const text of ["PUT a 1", "PING", "PUT a 2", "PUT b 3", "PUT a", "PUT a 4", "PUT a 5"]) {
+    frames.addTextFrame(text);
   }
-  assert.match(connection.responses.at(-1)!, /^ERR missing/);
-  assert.deepEqual(broker.short, []);
-  connection.requests("PUT a 5");
+  connection.send(frames.bytes.slice(0, -2));
   await turn();
-  assert.deepEqual(broker.short, ["a: 5"]);
-  broker.waiting[0]!.resolve(0);
+  assert.deepEqual([broker.short, broker.usual, connection.responses], [["a: 1"], [], []]);
+  broker.waiting.pop()!.resolve(0);
+  await turn();
+  assert.deepEqual([broker.short, broker.usual], [["a: 1", "a: 4"], ["a: 2", "b: 3"]]);
+  connection.send(frames.bytes.slice(-2));
+  broker.waiting.pop()!.resolve(0);
+  await turn();
+  broker.waiting.pop()!.resolve(0);
+  assert.equal(broker.short.at(-1), "a: 5");
+  assert.match(connection.responses.join(), /^OK,OK,OK,OK,ERR missing.*,OK,OK$/);
   connection.endOfStream();
   await ended;
 });
@@ -132,6 +129,7 @@ Deno.test("Fragmented requests are reassembled", async () => {
   for (const byte of frames.bytes) {
     connection.send(Uint8Array.of(byte));
     await turn();
+    broker.waiting.pop()?.resolve(0);
   }
   assert.deepEqual([...broker.usual, ...broker.short], ["a: 1", "a: 2"]);
   assert.deepEqual(connection.responses, ["OK", "OK"]);
@@ -148,7 +146,7 @@ Deno.test("An oversized frame is rejected regardless of its content", async () =
   assert.deepEqual(broker.short, []);
 });
 
-Deno.test("ClientSession.finish() responds to a fast-path PUT, then closes", async () => {
+Deno.test("ClientSession.finish() responds to a PUT, then closes", async () => {
   const { broker, connection, ended, session } = open();
   connection.requests("PUT a 1");
   await turn();
@@ -165,7 +163,7 @@ Deno.test("ClientSession.finish() responds to a fast-path PUT, then closes", asy
   ]);
 });
 
-Deno.test("ClientSession.end() sends no reason while a fast-path PUT is in flight", async () => {
+Deno.test("ClientSession.end() sends no reason while a PUT is in flight", async () => {
   const { broker, connection, ended, session } = open();
   connection.requests("PUT a 1");
   await turn();
@@ -176,7 +174,7 @@ Deno.test("ClientSession.end() sends no reason while a fast-path PUT is in fligh
   assert.deepEqual(connection.responses, []);
 });
 
-Deno.test("The fast path waits for a client that doesn't read, and sends the remainder later", async () => {
+Deno.test("The loop waits for a client that doesn't read, and sends the remainder later", async () => {
   const { broker, client, connection, ended } = open({ headroomBytes: 2 });
   connection.isReadPaused = true;
   connection.requests("PUT a 1");
@@ -192,17 +190,16 @@ Deno.test("The fast path waits for a client that doesn't read, and sends the rem
   await ended;
 });
 
-Deno.test("A connection switches to the general path soon after a quota starts to apply", async () => {
-  const { broker, connection, ended } = open();
+Deno.test("A connection stops using its socket directly soon after a quota starts to apply", async () => {
+  const { broker, client, connection, ended } = open();
   for (let put = 0; put < 40; put++) {
     if (put === 10) connection.isDirect = false;
     connection.requests(`PUT a ${put}`);
     await turn();
-    broker.waiting.pop()?.resolve(0);
+    broker.waiting.pop()!.resolve(0);
   }
-  assert.equal(connection.responses.length, 40);
-  assert.equal(broker.short.length, 16);
-  assert.equal(broker.usual.length, 24);
+  await turn();
+  assert.deepEqual([connection.responses.length, client.writes], [40, 24]);
   connection.endOfStream();
   await ended;
 });
@@ -266,7 +263,7 @@ Deno.test("An unexpected error closes only the affected session", async () => {
     for (let put = 1; put <= 16; put++) {
       connection.requests(`PUT a ${put}`);
       await turn();
-      const get = () => assert.fail("a bug"); // the fast path reads this property after 16 PUTs
+      const get = () => assert.fail("a bug"); // the loop reads this property after 16 PUTs
       if (put === 16) Object.defineProperty(connection, "direct", { get });
       broker.waiting.pop()!.resolve(0);
     }
