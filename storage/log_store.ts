@@ -5,7 +5,7 @@
  * @module
  */
 
-import { assert, U32_MAX } from "../world/mod.ts";
+import { assert, type Disk, U32_MAX } from "../world/mod.ts";
 import {
   CheckpointManager,
   type CheckpointManagerOptions,
@@ -129,6 +129,9 @@ export class WalStore implements LogStore {
   /** Size of the checkpoint that the store was recovered from. */
   readonly #foundCheckpointBytes: number;
   #nextLogId: number;
+  /** What new checkpoints say, and what the newest one says. `null` after a failed change. */
+  #hasIntake: boolean;
+  #writtenHasIntake: boolean | null;
   #isClosed = false;
   #closing: Promise<void> | null = null;
 
@@ -138,6 +141,8 @@ export class WalStore implements LogStore {
     const { salt, storeId } = image;
     this.#identity = { storeId, salt, bootId, durability };
     this.#needsProvenEnd = options.needsProvenEnd;
+    this.#hasIntake = image.hasIntake ?? false;
+    this.#writtenHasIntake = this.#hasIntake;
     this.#isNew = checkpoint === null;
     this.#foundCheckpointBytes = checkpoint?.bytes.length ?? 0;
     this.recovery = recovered.report;
@@ -362,6 +367,24 @@ export class WalStore implements LogStore {
     // Empty data files may still occupy the space.
     await this.#checkpoints.idle();
     if (this.failure === null && !this.#isClosed) await this.#reserve.restore();
+  }
+
+  get disk(): Disk {
+    return this.#deps.disk;
+  }
+
+  fail(cause: unknown): void {
+    this.#commit.fail(cause);
+  }
+
+  async setHasIntake(hasIntake: boolean): Promise<void> {
+    if (hasIntake === this.#writtenHasIntake) return;
+    this.#assertOpen();
+    this.#hasIntake = hasIntake;
+    this.#writtenHasIntake = null;
+    // An earlier release refuses the store if either checkpoint is new. `close` writes the second.
+    await this.#eraser.runBetweenPasses(() => this.#checkpoints.writeNow());
+    this.#writtenHasIntake = hasIntake;
   }
 
   close(): Promise<void> {
@@ -692,7 +715,8 @@ export class WalStore implements LogStore {
 
   #describe(): ReturnType<CheckpointManagerOptions["describe"]> {
     const logs = { [Symbol.iterator]: () => this.#deps.mark.images(this.#cold.warm) };
-    return { ...this.#identity, nextLogId: this.#nextLogId, logs, coldList: this.#cold.image };
+    const state = { hasIntake: this.#hasIntake, nextLogId: this.#nextLogId };
+    return { ...this.#identity, ...state, logs, coldList: this.#cold.image };
   }
 
   /** Registers the records that recovery found only in the journal. */

@@ -177,6 +177,13 @@ export interface Disk {
    */
   writeCached(write: DiskWrite): Promise<void>;
   /**
+   * Like `writeCached`, but the write is complete when the call returns. The file must have an
+   * unsynced write, because only then is it certain to have a descriptor.
+   *
+   * @throws {DiskError} `op: "write"`.
+   */
+  writeNow(write: DiskWrite): void;
+  /**
    * Syncs files sequentially, concurrently with commits and reads. Covers all writes that completed
    * before the call.
    *

@@ -4,6 +4,7 @@
  * @module
  */
 
+import type { Disk } from "../../world/mod.ts";
 import type { LatencyHistogram } from "./latency_buckets.ts";
 import type { RecordBatch } from "./record_batch.ts";
 
@@ -436,6 +437,17 @@ export interface LogStore {
    * if that space is complete, and never rejects.
    */
   restoreReserve(): Promise<void>;
+  /** The store's directory. It rejects changes after a failed assertion. */
+  readonly disk: Disk;
+  /** Sets {@link failure}, for an error in another file of the directory. */
+  fail(cause: unknown): void;
+  /**
+   * Durably records whether the directory may have an intake (`library/intake.ts`). While it may,
+   * releases before 0.8 refuse to open it.
+   *
+   * @throws {DiskFullError | DiskError}
+   */
+  setHasIntake(hasIntake: boolean): Promise<void>;
   /** Syncs, writes a checkpoint, marks the shutdown as clean, and unlocks the directory. */
   close(): Promise<void>;
 }

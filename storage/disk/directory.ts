@@ -312,6 +312,14 @@ export abstract class DirectoryDisk implements Omit<Disk, "commit" | "newBuffer"
     return this.#writeAllOnMainThread([write]);
   }
 
+  writeNow(write: DiskWrite): void {
+    const file = write.file as OpenFile;
+    this.assertWritable();
+    assert(!file.closed && !file.isIdle, "a file with an unsynced write has a descriptor");
+    file.changes++;
+    this.writeOnMainThread(write);
+  }
+
   async #writeAllOnMainThread(writes: readonly DiskWrite[]): Promise<void> {
     this.assertWritable();
     const opening = this.descriptors.acquire(writes, []);

@@ -83,10 +83,6 @@ const SINGLE_READ_BYTES_MAX = 2 * 1024 * 1024;
 const CACHED_READS_MAX = 16;
 /** A commit up to this size goes through the page cache if it does not sync. */
 const CACHED_WRITE_BYTES_MAX = 256 * 1024;
-/** Maximum size of a commit that the main thread copies to the page cache. */
-const MAIN_THREAD_COMMIT_BYTES_MAX = 64 * 1024;
-/** The same for a write outside a commit. It admits a slice of `record_mover.ts`. */
-const MAIN_THREAD_WRITE_BYTES_MAX = 1024 * 1024;
 /** Maximum size of an inline commit. Larger commits are faster in chunks, on another thread. */
 const INLINE_COMMIT_BYTES_MAX = 512 * 1024;
 /**
@@ -131,7 +127,6 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   readonly #commitJob: Job;
   readonly #cachedJob: Job;
   readonly #cachedWriteBytesMax: number;
-  readonly #mayBlock: boolean;
   readonly #idleReaders: Worker[] = [];
   /** The ring for writes outside commits. Opened on first use. */
   #writer: Worker | null = null;
@@ -167,7 +162,6 @@ export class NativeDisk extends DirectoryDisk implements Disk {
       readRing: Ring;
       watcher: Watcher | null;
       prefersPageCache?: boolean;
-      mayBlock?: boolean;
     },
   ) {
     super(options);
@@ -177,7 +171,6 @@ export class NativeDisk extends DirectoryDisk implements Disk {
     this.#commitJob = options.shim.newJob(COMMIT_RING_ENTRIES);
     this.#cachedJob = options.shim.newJob(CACHED_READS_MAX);
     this.#cachedWriteBytesMax = options.prefersPageCache ? Infinity : CACHED_WRITE_BYTES_MAX;
-    this.#mayBlock = options.mayBlock ?? false;
     this.#addReader(options.readRing);
     const clock = {
       nowMs: monotonicMs,
@@ -219,8 +212,6 @@ export class NativeDisk extends DirectoryDisk implements Disk {
   #commit(writes: readonly DiskWrite[], syncs: readonly DiskFile[]): Promise<void> {
     onCommitStarted(syncs);
     this.#lastCommitMs = monotonicMs();
-    const isSmall = syncs.length === 0 && lengthOf(writes) <= MAIN_THREAD_COMMIT_BYTES_MAX;
-    if (isSmall && this.#mayBlock) return this.#runCached(writes);
     if (this.#inlineCommits === null || !this.#useDirect) return this.#runThreaded(writes, syncs);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const isInline = this.#inlineCommits.start(writes, syncs, (outcome) => {
@@ -246,11 +237,6 @@ export class NativeDisk extends DirectoryDisk implements Disk {
    */
   override async write(writes: readonly DiskWrite[]): Promise<void> {
     this.assertWritable();
-    // With no commit to run beside, the caller would only wait for the other thread.
-    const isSmall = lengthOf(writes) <= MAIN_THREAD_WRITE_BYTES_MAX;
-    if (isSmall && this.#mayBlock && this.#inFlightWrites === null) {
-      return await super.write(writes);
-    }
     const lastCommit = this.#lastCommit;
     const committingFiles = new Set(this.#inFlightWrites?.map(({ file }) => file));
     const opening = this.descriptors.acquire(writes, []);
@@ -332,18 +318,6 @@ export class NativeDisk extends DirectoryDisk implements Disk {
 
   protected override avoidDirectWrites(): void {
     this.#useDirect = false;
-  }
-
-  /** Performs a cached commit. */
-  #runCached(writes: readonly DiskWrite[]): Promise<void> {
-    try {
-      for (const write of writes) this.writeOnMainThread(write);
-      return Promise.resolve();
-    } catch (error) {
-      return Promise.reject(error);
-    } finally {
-      this.#release(writes, [], true);
-    }
   }
 
   /** Performs a threaded commit. */

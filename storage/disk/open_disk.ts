@@ -35,8 +35,6 @@ export interface OpenDiskOptions {
    * for the device.
    */
   prefersPageCache?: boolean;
-  /** Write small commits that do not sync on the main thread, although that can block it. */
-  mayBlock?: boolean;
   /** The path of a prebuilt shim. Default: see `openShim`. */
   shimPath?: string;
   /** The process's reactor, if any. With it, inline commits need no extra thread. */
@@ -74,9 +72,9 @@ export async function openDisk(options: OpenDiskOptions): Promise<RealDisk> {
       });
     }
     const { shim } = opened;
-    const { mayBlock = false, prefersPageCache = false } = options;
+    const { prefersPageCache = false } = options;
     if (options.disableNativeIo) return new FileDisk({ ...diskOptions, shim, reason: disabled });
-    const native = { ...diskOptions, mayBlock, prefersPageCache, shim, watcher };
+    const native = { ...diskOptions, prefersPageCache, shim, watcher };
     const rings = disableUring
       ? { ok: false as const, reason: disabled }
       : openRings(shim, { isPlain: false });

@@ -70,8 +70,10 @@ import type {
 
 /** The two checkpoint files. The sequence number selects the file. */
 export const CHECKPOINT_NAMES = ["checkpoint-a", "checkpoint-b"] as const;
-/** The on-disk format version that this build reads and writes. */
+/** The on-disk format version of a store without an intake. */
 export const FORMAT_VERSION = 1;
+/** The same format, while the directory may have an intake. Releases before 0.8 refuse it. */
+const INTAKE_FORMAT_VERSION = 2;
 
 const MAGIC = new TextEncoder().encode("WALRUSCP");
 const CRC_AT = MAGIC.length;
@@ -104,7 +106,7 @@ export const COMMITTED_END: Field<CommittedEnd> = struct({
   end: POINT,
   isSynced: bool,
 });
-const HEAD = struct<Omit<StoreImage, "coldList" | "logs">>({
+const HEAD = struct<Omit<StoreImage, "coldList" | "hasIntake" | "logs">>({
   sequence: u64,
   storeId: string,
   salt: u32,
@@ -238,7 +240,7 @@ export function* encodeInSteps(
 ): Generator<undefined, Uint8Array, void> {
   out.clear().raw(MAGIC);
   out.u32(0);
-  out.u32(FORMAT_VERSION);
+  out.u32(image.hasIntake ? INTAKE_FORMAT_VERSION : FORMAT_VERSION);
   HEAD.write(out, image);
   const countAt = out.lengthBytes;
   out.u32(0);
@@ -272,9 +274,9 @@ export function decodeCheckpoint(
   if (bytes.length < BODY_AT || !isCheckpoint(bytes)) return null;
   if (getU32(bytes, CRC_AT) !== crc(bytes, VERSION_AT, bytes.length, 0)) return null;
   const version = getU32(bytes, VERSION_AT);
-  if (version !== FORMAT_VERSION) {
+  if (version !== FORMAT_VERSION && version !== INTAKE_FORMAT_VERSION) {
     throw new ForeignDirectoryError(
-      `${name} has format version ${version}, but this version of Walrus supports only ${FORMAT_VERSION}. ` +
+      `${name} has format version ${version}, but this version of Walrus supports only ${FORMAT_VERSION} and ${INTAKE_FORMAT_VERSION}. ` +
         `Use the version of Walrus that wrote it, or choose another data directory.`,
     );
   }
@@ -283,6 +285,7 @@ export function decodeCheckpoint(
     const image: StoreImage = { ...HEAD.read(from), logs: list(LOG).read(from) };
     const coldList = COLD_LIST.read(from);
     readSyncedEnds(from, image.logs);
+    if (version === INTAKE_FORMAT_VERSION) image.hasIntake = true;
     return coldList === null ? image : { ...image, coldList };
   } catch (error) {
     if (error instanceof MalformedError || error instanceof RangeError) return null;

@@ -20,6 +20,7 @@ export * from "./file_footer.ts";
 export * from "./frame.ts";
 export * from "./frame_indexes.ts";
 export * from "./free_space.ts";
+export * from "./intake_file.ts";
 export * from "./limits.ts";
 export * from "./log_name.ts";
 export * from "./lost_sector.ts";

@@ -129,6 +129,8 @@ export interface StoreImage {
   logs: LogImage[];
   /** Absent until a log has become cold. */
   coldList?: ColdListImage | undefined;
+  /** Whether the directory may have acknowledged entries in an intake (`intake_file.ts`). */
+  hasIntake?: boolean;
 }
 
 /** Removes the corrupt ranges that lie entirely before the start of the log. */

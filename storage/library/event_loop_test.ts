@@ -52,7 +52,7 @@ for (const disableUring of [false, true]) {
 
   Deno.test(`The periodic fsync runs during a loop of appends on ${backend}`, () =>
     inFolder(async (directory) => {
-      const disk = await openDisk({ directory, disableNativeIo: disableUring, mayBlock: true });
+      const disk = await openDisk({ directory, disableNativeIo: disableUring });
       let syncs = 0;
       const commit: Disk["commit"] = (writes, files) => {
         syncs += files.length;

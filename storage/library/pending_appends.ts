@@ -1,5 +1,6 @@
 /**
- * Settles the promises of appends, in a way that keeps both the disk and the processor busy.
+ * Passes each append to the intake or to the store, and settles the promises of the latter in a way
+ * that keeps both the disk and the processor busy.
  *
  * Callers usually append again when their append resolves. If all of them resume at once, they
  * share one commit: the disk is idle while they run, and the processor is idle during the write. So
@@ -10,27 +11,39 @@
  * append that finds it full is *held* while the library frees space, and is then tried once more.
  * New appends are held too during that time, so that all keep their order.
  *
+ * The store can still reject an append that is in flight, so the intake can't acknowledge a later
+ * one of that topic. That one is held until the store is idle. If it went to the store instead,
+ * overlapping writers would never return to the intake.
+ *
  * @module
  */
 
 import type { Clock } from "../../world/mod.ts";
-import type { AppendWaiter, RecordBatch } from "../common/mod.ts";
+import {
+  type AppendWaiter,
+  DiskFullError,
+  type LogStore,
+  type RecordBatch,
+} from "../common/mod.ts";
+import type { Append, Intake } from "./intake.ts";
 import type { Topic } from "./topic.ts";
+
+/** Maximum number of appends that wait for the intake. Each needs a copy of its bytes. */
+const HELD_MAX = 1024;
+/**
+ * While this much is in flight, the store's commits are large, and the intake would gain nothing.
+ */
+const HEAVY_BYTES_MIN = 512 << 10;
 
 /** Dependencies and settings of {@link PendingAppends}. */
 interface PendingAppendsOptions {
   readonly clock: Pick<Clock, "scheduler" | "soon">;
+  readonly intake: Intake;
+  readonly store: Pick<LogStore, "failure">;
   /** Minimum size of the pending appends at which they are pipelined. */
   readonly pipelinedBytesMin: number;
   /** Waits for the appends in the store, and frees space. Never rejects. */
   readonly freeSpace: () => Promise<void>;
-}
-
-/** One call of a caller. */
-interface Append {
-  readonly topic: Topic;
-  readonly batch: RecordBatch;
-  readonly result: PromiseWithResolvers<number>;
 }
 
 /**
@@ -43,10 +56,8 @@ export class PendingAppends {
   #pendingBytes = 0;
   /** Committed appends that resolve in a later turn, oldest first. */
   readonly #deferred: PendingAppend[] = [];
-  /** The held appends that the store has returned. */
-  readonly #returned: (Append & { firstOffset: number })[] = [];
-  /** The held appends that the store has not seen yet. */
-  readonly #queued: Append[] = [];
+  #held: { readonly append: Append; readonly batch: RecordBatch }[] = [];
+  #serial = 0;
   #retrying: Promise<void> | null = null;
   /** Whether an append has started since the last call of {@link #isTurnOver}. */
   #hasAppended = false;
@@ -58,14 +69,28 @@ export class PendingAppends {
 
   /** Appends a batch, and resolves with the offset of its first entry. */
   append(topic: Topic, batch: RecordBatch): Promise<number> {
-    const result = Promise.withResolvers<number>();
-    if (this.#retrying === null) {
-      this.#start(new FirstAttempt(this, { topic, batch, result }), batch);
-    } else {
-      const { bytes, count, entryCount } = batch;
-      this.#queued.push({ topic, batch: { bytes: bytes.slice(), count, entryCount }, result });
+    const append = { topic, result: Promise.withResolvers<number>(), serial: this.#serial++ };
+    const fits = batch.count > 0 && this.#options.intake.makeRoom(batch.bytes.length);
+    if (this.#held.length > 0 && (!fits || this.#held.length >= HELD_MAX)) this.release();
+    const isLight = this.#pendingBytes < HEAVY_BYTES_MIN;
+    if (this.#held.length > 0 || (fits && topic.bypassingCount > 0 && isLight)) {
+      this.#held.push({ append, batch: copyOf(batch) });
+    } else this.#start(append, batch, { isRetry: false });
+    return append.result.promise;
+  }
+
+  /** Starts the held appends, unless they wait for space. */
+  release({ isRetry = false } = {}): void {
+    if (this.#retrying !== null) return;
+    // The store can reject a new append at once, and an earlier one only when its commit fails.
+    for (const held of this.#held.splice(0).sort((a, b) => a.append.serial - b.append.serial)) {
+      try {
+        if (this.#retrying === null) this.#start(held.append, held.batch, { isRetry });
+        else this.#held.push(held);
+      } catch (error) {
+        held.append.result.reject(error);
+      }
     }
-    return result.promise;
   }
 
   /** Resolves when the held appends are back in the store. `null` if none is held. */
@@ -95,13 +120,18 @@ export class PendingAppends {
 
   onRejected(append: PendingAppend, error: unknown): void {
     this.flush();
-    this.#pendingBytes -= append.lengthBytes;
-    append.result.reject(error);
+    append.call.result.reject(error);
+    this.#onSettled(append);
   }
 
-  onReturned({ firstOffset, lengthBytes, result, topic }: PendingAppend, batch: RecordBatch): void {
-    this.#pendingBytes -= lengthBytes;
-    this.#returned.push({ topic, batch, result, firstOffset });
+  onReturned(append: PendingAppend, batch: RecordBatch): void {
+    this.holdForSpace(append.call, batch);
+    this.#onSettled(append);
+  }
+
+  /** Holds an append while space is freed. It keeps `batch`. */
+  holdForSpace(append: Append, batch: RecordBatch): void {
+    this.#held.push({ append, batch });
     this.#retrying ??= this.#retry();
   }
 
@@ -110,20 +140,24 @@ export class PendingAppends {
     await this.#options.freeSpace();
     this.#retrying = null;
     this.#retries++;
-    // The store can reject a new append at once, and an earlier one only when its commit fails.
-    const returned = this.#returned.splice(0).sort((a, b) => a.firstOffset - b.firstOffset);
-    for (const held of [...returned, ...this.#queued.splice(0)]) {
-      try {
-        this.#start(new PendingAppend(this, held), held.batch);
-      } catch (error) {
-        held.result.reject(error);
-      }
-    }
+    this.release({ isRetry: true });
   }
 
-  #start(append: PendingAppend, batch: RecordBatch): void {
-    append.topic.appendFor(append, batch);
+  #start(call: Append, batch: RecordBatch, { isRetry }: { isRetry: boolean }): void {
+    const { intake, store } = this.#options;
+    const { topic } = call;
+    const mayAdd = topic.bypassingCount === 0 && batch.count > 0;
+    if (mayAdd && intake.makeRoom(batch.bytes.length)) return intake.add(call, batch);
+    intake.handOver(topic);
+    if (intake.isBlocked && store.failure === null) {
+      if (!isRetry) return this.holdForSpace(call, copyOf(batch));
+      const text = "The disk is full. Nothing was appended; fix the cause and retry.";
+      return call.result.reject(new DiskFullError(text));
+    }
+    const append = new (isRetry ? PendingAppend : FirstAttempt)(this, call, batch);
+    topic.appendFor(append, batch);
     this.#pendingBytes += append.lengthBytes;
+    topic.bypassingCount++;
     this.#hasAppended = true;
   }
 
@@ -153,32 +187,44 @@ export class PendingAppends {
   }
 
   #resolve(append: PendingAppend): void {
-    this.#pendingBytes -= append.lengthBytes;
-    append.result.resolve(append.firstOffset);
+    append.call.result.resolve(append.firstOffset);
+    this.#options.intake.onBypassed();
+    this.#onSettled(append);
   }
+
+  #onSettled({ call, lengthBytes }: PendingAppend): void {
+    this.#pendingBytes -= lengthBytes;
+    call.topic.bypassingCount--;
+    // The store may be in the middle of a rollback, and must not get an append now.
+    if (this.#pendingBytes === 0 && this.#held.length > 0) {
+      void Promise.resolve().then(() => this.release());
+    }
+  }
+}
+
+function copyOf({ bytes, count, entryCount }: RecordBatch): RecordBatch {
+  return { bytes: bytes.slice(), count, entryCount };
 }
 
 /** Receives the outcome of one append from the topic's log. */
 class PendingAppend implements AppendWaiter {
-  readonly result: PromiseWithResolvers<number>;
+  readonly call: Append;
   readonly firstOffset: number;
   readonly lengthBytes: number;
   readonly entryCount: number;
   readonly owner: PendingAppends;
-  readonly topic: Topic;
 
-  constructor(owner: PendingAppends, { batch, result, topic }: Append) {
-    this.result = result;
-    this.firstOffset = topic.log.endOffset;
+  constructor(owner: PendingAppends, call: Append, batch: RecordBatch) {
+    this.call = call;
+    this.firstOffset = call.topic.log.endOffset;
     this.lengthBytes = batch.bytes.length;
     this.entryCount = batch.entryCount;
     this.owner = owner;
-    this.topic = topic;
   }
 
   resolve(): void {
     // An empty batch resolves without a commit, so the entries before it may still be in flight.
-    if (this.entryCount > 0) this.topic.onCommitted(this.firstOffset + this.entryCount);
+    if (this.entryCount > 0) this.call.topic.onCommitted(this.firstOffset + this.entryCount);
     this.owner.onCommitted(this);
   }
 

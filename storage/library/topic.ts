@@ -19,15 +19,25 @@ import {
   CorruptionError,
   DiskFullError,
   type Log,
+  RECORD_HEADER_BYTES,
   type RecordBatch,
+  RecordBatchBuilder,
   RecordReader,
 } from "../common/mod.ts";
 import { StoredEntry } from "./entry.ts";
+import { TopicTail } from "./topic_tail.ts";
 
 /** State and settings shared by all topics of a `Walrus`. */
 export interface TopicHost {
   /** Frees the consumed space of all topics. Never rejects. */
   readonly trimAll: () => Promise<unknown>;
+  /** See `Intake`. */
+  readonly intake: {
+    readonly isSynced: boolean;
+    maybePutPosition(topic: Topic, offset: number): boolean;
+    handOver(topic: Topic): void;
+    onBypassed(): void;
+  };
   readonly logger: Logger;
   /** Whether the store reserves space for read position updates. */
   readonly hasReserve: boolean;
@@ -60,7 +70,7 @@ export function isTopicLog(logName: string): boolean {
 }
 
 /** Returns the topic name of a log. */
-export function topicNameOf({ name }: Log): string {
+export function topicNameOf({ name }: Pick<Log, "name">): string {
   return name.slice(PREFIX.length);
 }
 
@@ -81,6 +91,14 @@ function payloadsOf(bytes: Uint8Array, countMax: number): Uint8Array[] {
  */
 export class Topic {
   readonly log: Log;
+  /** The acknowledged entries that the log has not written yet. */
+  readonly tail: TopicTail = new TopicTail();
+  /** Number of entries in the intake's current round. */
+  unwrittenCount = 0;
+  /** Number of the callers' appends that are in flight in the log. */
+  bypassingCount = 0;
+  /** Whether the intake has a read position that the log lacks. */
+  isPositionInIntake = false;
   readonly #host: TopicHost;
   /** One past the last acknowledged entry. Later entries are not yet readable. */
   #readableEndOffset: number;
@@ -93,7 +111,7 @@ export class Topic {
    * In-flight read position updates, in order: the record's log position, and the previous read
    * position.
    */
-  readonly #pendingUpdates: { position: number; previousOffset: number }[] = [];
+  readonly #pendingUpdates: { position: number; offset: number; previousOffset: number }[] = [];
   /**
    * Tail of the read queue. Reads are serialized, but wait concurrently for their updates to become
    * durable.
@@ -113,6 +131,16 @@ export class Topic {
   /** Resolves on the next acknowledged append, or when {@link wake} is called. */
   get grown(): Promise<void> {
     return (this.#nextAppend ??= Promise.withResolvers()).promise;
+  }
+
+  /** The offset of the next append. */
+  get endOffset(): number {
+    return Math.max(this.log.endOffset, this.tail.endOffset) + this.unwrittenCount;
+  }
+
+  /** The size of the stored entries, including those in the intake. */
+  get payloadBytes(): number {
+    return this.log.payloadBytes + this.tail.payloadBytesFrom(this.log.endOffset);
   }
 
   /** One past the last acknowledged entry. */
@@ -138,6 +166,24 @@ export class Topic {
     this.log.appendFor(waiter, batch);
   }
 
+  /** Adds a control record with the newest read position, including one that is in flight. */
+  addPositionTo(batch: RecordBatchBuilder): void {
+    this.#undoRejected();
+    const offset = Math.max(this.#durableOffset, this.#pendingUpdates.at(-1)?.offset ?? 0);
+    batch.add(new ByteWriter(8).u64(offset).view, 0, 8, "control");
+  }
+
+  /** Takes a read position from the intake of an earlier process. */
+  async restorePosition(offset: number): Promise<void> {
+    await this.#loadReadPosition();
+    // A power loss may have kept the position, and lost the entries before it.
+    const restored = Math.min(offset, this.#readableEndOffset);
+    if (restored <= this.#durableOffset) return;
+    this.#readOffset = restored;
+    this.#durableOffset = restored;
+    this.isPositionInIntake = true;
+  }
+
   /** Makes the entries before `endOffset` readable. */
   onCommitted(endOffset: number): void {
     this.#readableEndOffset = Math.max(this.#readableEndOffset, endOffset);
@@ -159,11 +205,25 @@ export class Topic {
       throw new RangeError(`Invalid maxBytes ${maxBytes}: expected a non-negative number.`);
     }
     if (offset >= this.#readableEndOffset) return [];
+    if (this.tail.has(offset)) return this.#readTail(offset, maxBytes);
     // Pass no `window`, so that the result is in a buffer that is never reused.
     const { bytes } = await this.log.readFromOffset(offset, { maxBytes });
     // Copy a small result, so that it does not retain a much larger buffer.
     const isSmall = 2 * bytes.length < bytes.buffer.byteLength;
-    return payloadsOf(isSmall ? bytes.slice() : bytes, this.#readableEndOffset - offset);
+    const views = payloadsOf(isSmall ? bytes.slice() : bytes, this.#readableEndOffset - offset);
+    if (!this.tail.has(offset + views.length)) return views;
+    const leftBytes = maxBytes - bytes.length;
+    const more = this.#readTail(offset + views.length, leftBytes);
+    return RECORD_HEADER_BYTES + more[0]!.length > leftBytes ? views : views.concat(more);
+  }
+
+  #readTail(offset: number, maxBytes: number): Uint8Array[] {
+    const { tail } = this;
+    const tailBytes = tail.payloadBytesFrom(offset) +
+      RECORD_HEADER_BYTES * (tail.endOffset - offset);
+    const batch = new RecordBatchBuilder(Math.max(0, Math.min(Math.floor(maxBytes), tailBytes)));
+    tail.copy(offset, batch, maxBytes);
+    return payloadsOf(batch.bytes, Infinity);
   }
 
   /**
@@ -252,7 +312,7 @@ export class Topic {
 
   /** Uses the mean entry size, because a commit doesn't read its entries, which may be corrupt. */
   #estimateConsumedBytes(): number {
-    const { endOffset, payloadBytes, startOffset } = this.log;
+    const { endOffset, log: { startOffset }, payloadBytes } = this;
     const entryBytes = payloadBytes / Math.max(1, endOffset - startOffset) + ENTRY_OVERHEAD_BYTES;
     return (this.#durableOffset - startOffset) * entryBytes;
   }
@@ -320,17 +380,29 @@ export class Topic {
    */
   async #persistPosition(previousOffset: number): Promise<void> {
     const offset = this.#readOffset;
+    const { intake } = this.#host;
+    if (this.#pendingUpdates.length === 0 && intake.maybePutPosition(this, offset)) {
+      this.#durableOffset = offset;
+      return;
+    }
+    intake.handOver(this);
+    // ⛔ The position may precede its entries in the log only if they survive a power loss.
+    if (offset > this.log.endOffset && !intake.isSynced) {
+      this.#readOffset = previousOffset;
+      throw new DiskFullError("Failed to store the read position: the disk is full.");
+    }
     assert(
       (this.#pendingUpdates.at(-1)?.position ?? -1) < this.log.endPosition,
       "rejected updates of the read position are undone before the next append",
     );
-    this.#pendingUpdates.push({ position: this.log.endPosition, previousOffset });
+    this.#pendingUpdates.push({ position: this.log.endPosition, offset, previousOffset });
     try {
       await this.log.append(batchOf(new ByteWriter(8).u64(offset).view, "control"));
     } catch (error) {
       this.#undoRejected();
       throw error;
     }
+    intake.onBypassed();
     this.#pendingUpdates.shift();
     this.#durableOffset = Math.max(this.#durableOffset, offset);
   }
@@ -361,7 +433,8 @@ export class Topic {
     await this.#loadReadPosition();
     // ⛔ Trim only synced records. Otherwise a power loss could leave the start after the end.
     const offset = this.#durableOffset;
-    let position = log.durablePosition;
+    // The last record may be the only one that has a position beyond the synced entries.
+    let position = log.durablePosition - (offset > log.durableOffset ? 1 : 0);
     if (offset < log.durableOffset) {
       if (offset <= log.startOffset) return;
       const { firstOffset, firstPosition } = await log.readFromOffset(offset, { maxBytes: 0 });

@@ -8,6 +8,7 @@ import { resolve } from "node:path";
 import { type Clock, type Disk, untilReturned } from "../../world/mod.ts";
 import { bootId, LineLogger, RealClock, RealRandom, stderrSink } from "../../world/real/mod.ts";
 import {
+  crc32cByTables,
   type FsyncPolicy,
   LogClosedError,
   type LogStore,
@@ -19,6 +20,7 @@ import { openDisk } from "../disk/mod.ts";
 import { type LogStoreOptions, type LogStoreWorld, openLogStore } from "../open_log_store.ts";
 import { requireLibraryDirectory } from "./directory_owner.ts";
 import { encodePayload, type Payload, type StoredEntry } from "./entry.ts";
+import { Intake, INTAKE_LIMITS, type IntakeLimits, type IntakeOptions } from "./intake.ts";
 import { directoryNameOf } from "./namespace.ts";
 import { PendingAppends } from "./pending_appends.ts";
 import { SIGNATURES } from "./signatures.ts";
@@ -42,6 +44,8 @@ const LARGE_TOPIC_BYTES_MIN = 1 << 20;
 const RESERVE_BYTES = 4 << 20;
 /** Size of the first data file. */
 const FIRST_FILE_BYTES = 1 << 20;
+/** Without an fsync, a write for each topic costs less than a second copy of its batch. */
+const UNSYNCED_LIMITS = { extentWriteBytesMin: 32 << 10 } as const;
 
 /** Options of `Walrus.open`. */
 export interface WalrusOptions {
@@ -102,6 +106,7 @@ export class Walrus implements AsyncDisposable {
   readonly #disk: Disk;
   readonly #store: LogStore;
   readonly #host: TopicHost;
+  readonly #intake: Intake;
   readonly #appends: PendingAppends;
   readonly #topics = new Map<string, Topic>();
   /** Encodes all appends, because the log copies a batch at once. */
@@ -110,26 +115,32 @@ export class Walrus implements AsyncDisposable {
 
   private constructor(
     store: LogStore,
-    deps: {
-      clock: Clock;
+    deps: Omit<IntakeOptions, "onReturned" | "store"> & {
       disk: Disk;
-      host: Omit<TopicHost, "trimAll">;
-      durability: FsyncPolicy;
+      host: Omit<TopicHost, "intake" | "trimAll">;
     },
   ) {
     if (deps?.host === undefined) throw SIGNATURES.open.error("the constructor is private");
     const { clock, disk, host, durability } = deps;
     // Pipelining would double the number of syncs.
     const pipelinedBytesMin = durability === "each" ? Infinity : PIPELINED_BYTES_MIN;
+    const intake = new Intake({
+      ...deps,
+      store,
+      onReturned: (append, batch) => this.#appends.holdForSpace(append, batch),
+    });
+    this.#intake = intake;
     this.#appends = new PendingAppends({
       clock,
+      intake,
+      store,
       pipelinedBytesMin,
       freeSpace: () => this.#freeSpace(),
     });
     this.#clock = clock;
     this.#disk = disk;
     this.#store = store;
-    this.#host = { ...host, trimAll: () => this.#trimAll() };
+    this.#host = { ...host, intake, trimAll: () => this.#trimAll().then(() => intake.retire()) };
     for (const log of store.list()) this.#topics.set(topicNameOf(log), new Topic(log, this.#host));
   }
 
@@ -178,7 +189,6 @@ export class Walrus implements AsyncDisposable {
       directory,
       disableNativeIo: disableUring,
       prefersPageCache,
-      mayBlock: (options.fsync ?? "each") !== "each",
     });
     const clock = new RealClock();
     const logger = new LineLogger({ threshold: "warn", sink: log, clock });
@@ -193,11 +203,14 @@ export class Walrus implements AsyncDisposable {
    */
   static async openIn(
     world: Required<Omit<LogStoreWorld, "crc">> & LogStoreWorld,
-    options: WalrusOptions & LogStoreOptions & { trimEveryBytes?: number } = {},
+    options: WalrusOptions & LogStoreOptions & {
+      trimEveryBytes?: number;
+      intakeLimits?: IntakeLimits;
+    } = {},
   ): Promise<Walrus> {
     const { fsync: durability = "each", persistEvery = 1, bootId = "", limits } = options;
-    const { trimEveryBytes = TRIM_EVERY_BYTES } = options;
-    const { clock, disk, logger } = world;
+    const { intakeLimits = INTAKE_LIMITS, trimEveryBytes = TRIM_EVERY_BYTES } = options;
+    const { clock, crc = crc32cByTables, disk, logger, random } = world;
     try {
       const mayUseReserve = (_log: string, isControl: boolean) => isControl;
       const store = await openLogStore(world, {
@@ -206,7 +219,10 @@ export class Walrus implements AsyncDisposable {
         // Custom limits are used for tiny test stores, which are too small for reserved space.
         ...(limits === undefined
           ? {
-            limits: { smallStartBytes: FIRST_FILE_BYTES },
+            limits: {
+              smallStartBytes: FIRST_FILE_BYTES,
+              ...durability !== "each" && UNSYNCED_LIMITS,
+            },
             reserve: { bytes: RESERVE_BYTES, growsWithStore: true, mayUseReserve },
           }
           : { limits }),
@@ -220,7 +236,9 @@ export class Walrus implements AsyncDisposable {
         trimsLazily: durability === "none",
         ahead: new Map(),
       };
-      const walrus = new Walrus(store, { clock, disk, host, durability });
+      const deps = { clock, crc, disk, durability, host, limits: intakeLimits, random };
+      const walrus = new Walrus(store, deps);
+      await walrus.#recoverIntake();
       // The last process has not trimmed its topics at its end.
       if (!store.recovery.clean) await walrus.#trim(isLarge);
       return walrus;
@@ -314,10 +332,22 @@ export class Walrus implements AsyncDisposable {
     }
   }
 
+  async #recoverIntake(): Promise<void> {
+    try {
+      await this.#intake.recover((name) => this.#topic(topicNameOf({ name })));
+      await this.#intake.retire();
+      if (this.#store.failure !== null) throw this.#store.failure;
+    } catch (error) {
+      await this.#store.close().catch(() => {});
+      throw error;
+    }
+  }
+
   async #freeSpace(): Promise<void> {
     await this.#trimAll();
     await this.#store.freeJournal();
     await this.#store.restoreReserve();
+    await this.#intake.retire();
   }
 
   /**
@@ -605,7 +635,7 @@ export class Walrus implements AsyncDisposable {
    */
   topicEntryCount(topic: string): number {
     SIGNATURES.topicEntryCount.validate(arguments);
-    return this.#topics.get(topic)?.log.endOffset ?? 0;
+    return this.#topics.get(topic)?.endOffset ?? 0;
   }
 
   /**
@@ -622,7 +652,7 @@ export class Walrus implements AsyncDisposable {
    * ```
    */
   topicEntryCounts(): Map<string, number> {
-    return new Map([...this.#topics].map(([name, { log }]) => [name, log.endOffset]));
+    return new Map([...this.#topics].map(([name, { endOffset }]) => [name, endOffset]));
   }
 
   /**
@@ -640,7 +670,7 @@ export class Walrus implements AsyncDisposable {
    */
   topicSize(topic: string): number {
     SIGNATURES.topicSize.validate(arguments);
-    return this.#topics.get(topic)?.log.payloadBytes ?? 0;
+    return this.#topics.get(topic)?.payloadBytes ?? 0;
   }
 
   /**
@@ -665,7 +695,8 @@ export class Walrus implements AsyncDisposable {
   /** Makes all previous appends durable, regardless of the `fsync` setting. */
   async sync(): Promise<void> {
     this.#assertOpen();
-    const sync = () => Promise.all(this.#store.list().map((log) => log.sync()));
+    const sync = () => this.#intake.sync();
+    this.#appends.release();
     // An earlier append may be held already, or only when its commit fails. It then misses the
     // first sync, even if it is back in the store when that sync ends.
     const { retries } = this.#appends;
@@ -701,8 +732,12 @@ export class Walrus implements AsyncDisposable {
       }
     } finally {
       // The sync ends the first attempt of each append. The store must stay open for the second.
+      this.#appends.release();
+      await this.#intake.retire();
       await this.#trySync();
       await this.#appends.retrying;
+      if (this.#intake.isBlocked) await this.#freeSpace();
+      await this.#intake.close();
       // After a clean shutdown, an unused topic has consumed entries only if that trim has failed.
       const { clean } = this.#store.recovery;
       await this.#trim((topic) => !clean || topic.hasReadPosition || isLarge(topic));

@@ -7,20 +7,29 @@
 
 import { type Clock, type Logger, type ReadableDisk, silentLogger } from "../../world/mod.ts";
 import {
+  appendsFrom,
   CATALOG_LOG_ID,
   dataFileName,
   DataFiles,
-  type DataRecords,
   type Extent,
   ExtentCursor,
   findExtentOverlaps,
   type FrameSource,
+  type IntakeLog,
   type LogImage,
   type LogPoint,
+  newLogImage,
+  readIntake,
   resolveLimits,
   type StorageLimits,
 } from "../layout/mod.ts";
-import { type CorruptRange, type Crc32c, payloadBytesOf, RecordReader } from "../common/mod.ts";
+import {
+  type CorruptRange,
+  type Crc32c,
+  payloadBytesOf,
+  type RecordBatch,
+  RecordReader,
+} from "../common/mod.ts";
 import { LogState, toCorruptRange } from "../writing/mod.ts";
 import { readCheckpoint, recover } from "./recovery.ts";
 import { SalvageReader } from "../reading/mod.ts";
@@ -137,7 +146,11 @@ export async function verifyStore(
     const verifier = new Verifier({ disk: reads, files, key }, visitor);
     const logs: VerifiedLog[] = [];
     const { cold } = checkpoint;
-    const selected = selectLogs(image.logs, visitor);
+    const intake = await readIntake(disk, crc) ?? new Map<string, IntakeLog>();
+    const known = new Set(image.logs.map(({ name }) => name));
+    const onlyInIntake = [...intake.keys()].filter((name) => !known.has(name))
+      .map((name, index) => newLogImage(image.nextLogId + index, name, null));
+    const selected = selectLogs([...image.logs, ...onlyInIntake], visitor);
     for (const { knownEnd, start } of selected) {
       verifier.totalBytes += knownEnd.payload - start.payload;
     }
@@ -145,7 +158,7 @@ export async function verifyStore(
       // Load into a copy, so that only one cold log's extents are in memory at a time.
       const log = { ...selectedLog };
       if (log.cold !== undefined) await cold.makeWarm([log]);
-      logs.push(await verifier.verify(log, journaled.get(log.id) ?? []));
+      logs.push(await verifier.verify(log, journaled.get(log.id) ?? [], intake.get(log.name)));
     }
     const torn = report.torn.map(({ position, ...location }): BadFrame => (
       { ...location, firstPosition: position, endPosition: position, kind: "torn" }
@@ -197,10 +210,16 @@ class Verifier {
     this.#visitor = visitor;
   }
 
-  async verify(image: LogImage, journaled: readonly DataRecords[]): Promise<VerifiedLog> {
+  async verify(
+    image: LogImage,
+    inJournal: readonly RecordBatch[],
+    inIntake: IntakeLog | undefined,
+  ): Promise<VerifiedLog> {
     const log = new LogState(image, { files: this.#source.files, durability: "each" });
+    const endOffset = inJournal.reduce((end, { entryCount }) => end + entryCount, log.endOffset);
+    const journaled = inJournal.concat(inIntake ? appendsFrom(inIntake, endOffset) : []);
     let frames = journaled.length;
-    // Journal frames were already validated during replay.
+    // The records of the journal and the intake were validated when they were read.
     for (const record of journaled) {
       const { bytes, count, entryCount } = record;
       this.bytesRead += bytes.length;

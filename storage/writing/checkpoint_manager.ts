@@ -269,7 +269,7 @@ export class CheckpointManager {
       );
       this.freeReleased(cycle);
     }
-    this.#maybeGrowAhead();
+    this.#maybeGrowAhead(cycle);
     const { reserve } = this.#options;
     reserve.setJournaledBytes(this.commit.journaled.bytes);
     if (this.#isEpochExhausted) this.commit.requestNewEpoch();
@@ -399,18 +399,22 @@ export class CheckpointManager {
   }
 
   /** Creates the next data file in advance, so that no cycle has to wait for it. */
-  #maybeGrowAhead(): void {
+  #maybeGrowAhead(cycle: Cycle): void {
     const { clock, files, limits } = this.#store;
     if (files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
-    if (files.hasCapacityFor(2 * limits.extentBytesMax) || clock.nowMs() < this.#growAheadAtMs) {
-      return;
-    }
+    // Creating a file needs an fsync, which waits while a checkpoint flushes the page cache. Under
+    // a heavy load without syncs, the free space must last for that long.
+    const isStreaming = !cycle.isAnySynced && cycle.pendingBytes >= limits.cycleBytesMin;
+    const hasSpace = isStreaming
+      ? files.freeBytes >= Math.min(limits.checkpointEveryBytes, files.totalBytes) / 2
+      : files.hasCapacityFor(2 * limits.extentBytesMax);
+    if (hasSpace || clock.nowMs() < this.#growAheadAtMs) return;
     this.#growAheadAtMs = Infinity;
     // A commit syncs each file that it writes, so the next extents of all busy logs should share
     // one.
     const { bypassingCount } = this.#options.layout;
     const extents = Math.max(2 * bypassingCount, bypassingCount > 1 ? SHARED_FILE_EXTENTS_MIN : 0);
-    const wantedBytes = extents * limits.extentBytesMax;
+    const wantedBytes = isStreaming ? limits.checkpointEveryBytes : extents * limits.extentBytesMax;
     const growing = files.grow(limits.extentBytesMax, { wantedBytes }).then(
       () => {
         this.#growAheadAtMs = -Infinity;

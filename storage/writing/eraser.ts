@@ -151,20 +151,24 @@ export class Eraser {
 
   /** See `LogStore.erase`. Passes are serialized. */
   erase(onProgress: () => void): Promise<void> {
-    const pass = this.#pass.then(() => {
+    return this.runBetweenPasses(() => {
       const erasing = this.#maybeRunPass(onProgress);
       return this.#options.cold.needsCheckpoint
         ? erasing.finally(() => this.#checkpointForColdList())
         : erasing;
     });
-    this.#pass = pass.catch(() => {});
-    return pass;
   }
 
   /** See `LogStore.freeJournal`. It is the first step of a pass. */
   freeJournal(): Promise<void> {
-    this.#pass = this.#pass.then(() => this.#advanceCheckpoints()).catch(() => {});
-    return this.#pass;
+    return this.runBetweenPasses(() => this.#advanceCheckpoints()).catch(() => {});
+  }
+
+  /** Only one caller at a time may force a checkpoint, so all of them queue here. */
+  runBetweenPasses(work: () => Promise<void>): Promise<void> {
+    const pass = this.#pass.then(work);
+    this.#pass = pass.catch(() => {});
+    return pass;
   }
 
   /** Cancels the running pass at its next step. The next process erases the remainder. */

@@ -59,6 +59,10 @@ export class FailStop {
       closeFile: (file) => disk.closeFile(file),
       commit: (writes, syncs) => this.#rejection() ?? disk.commit(writes, syncs),
       writeCached: (write) => this.#rejection() ?? disk.writeCached(write),
+      writeNow: (write) => {
+        if (this.#broken !== null) throw storeFailure(this.#broken);
+        disk.writeNow(write);
+      },
       write: (writes) => this.#rejection() ?? disk.write(writes),
       sync: (files) => this.#rejection() ?? disk.sync(files),
       reload: (files) => this.#rejection() ?? disk.reload(files),

@@ -1,5 +1,6 @@
 // The upgrades that the gate tests. The nightly run adds `format_upgrade_test.ts`.
 import assert from "node:assert/strict";
+import { Walrus } from "../../mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import {
   exportLastRelease,
@@ -109,9 +110,14 @@ testWithLastRelease(
       for (const [turn, ending] of endings.entries()) {
         const root = roots[turn % 2]!;
         const args = ["run", "-A", `--config=${root}/deno.json`, program, root, dataDir];
-        const { code, signal, stderr } = await new Deno.Command(Deno.execPath(), {
-          args: [...args, `${turn}`, ending],
-        }).output();
+        const run = () =>
+          new Deno.Command(Deno.execPath(), { args: [...args, `${turn}`, ending] }).output();
+        if (turn === 4) {
+          // The killed turn has left an intake, which only this version can read.
+          assert.match(new TextDecoder().decode((await run()).stderr), /has format version 2/);
+          await (await Walrus.open({ dataDir })).close();
+        }
+        const { code, signal, stderr } = await run();
         const failure = `turn ${turn} with ${root}: ${new TextDecoder().decode(stderr)}`;
         assert.equal(signal ?? code, ending === "kill" ? "SIGKILL" : 0, failure);
       }

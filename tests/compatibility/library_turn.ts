@@ -24,7 +24,8 @@ function entryAt(topic: string, offset: number): string {
 
 const [root, dataDir, turn, ending] = Deno.args as [string, string, string, string];
 const { Walrus }: typeof Library = await import(`file://${root}/mod.ts`);
-const walrus = await Walrus.open({ dataDir, log: assert.fail });
+const fsync = Number(turn) % 3 === 0 ? "none" : "each";
+const walrus = await Walrus.open({ dataDir, fsync, log: assert.fail });
 const readOffset = Number(turn) * READS_PER_TURN;
 const endOffset = Number(turn) * APPENDS_PER_TURN;
 

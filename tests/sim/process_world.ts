@@ -362,6 +362,9 @@ export class ProcessDisk implements Disk {
   writeCached(write: DiskWrite): Promise<void> {
     return this.#gate.guard(this.#base.writeCached(write));
   }
+  writeNow(write: DiskWrite): void {
+    this.#base.writeNow(write);
+  }
   sync(files: readonly DiskFile[]): Promise<void> {
     return this.#gate.guard(this.#base.sync(files));
   }

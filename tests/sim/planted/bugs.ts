@@ -30,6 +30,7 @@ import { PLANTED_WORKER_BUGS } from "./worker_bugs.ts";
 import { PLANTED_TRANSACTION_BUGS } from "./transaction_bugs.ts";
 import { PLANTED_QUEUE_BUGS } from "./queue_bugs.ts";
 import { PLANTED_SECRET_BUGS } from "./secret_bugs.ts";
+import { PLANTED_INTAKE_BUGS } from "./intake_bugs.ts";
 import { PLANTED_TAIL_CACHE_BUGS } from "./tail_cache_bugs.ts";
 import { PLANTED_MEMORY_BUGS } from "./memory_bugs.ts";
 import { PLANTED_REQUEST_BUGS } from "./request_bugs.ts";
@@ -127,6 +128,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   ...PLANTED_QUEUE_BUGS,
   ...PLANTED_REQUEST_BUGS,
   ...PLANTED_TAIL_CACHE_BUGS,
+  ...PLANTED_INTAKE_BUGS,
   ...PLANTED_MEMORY_BUGS,
   ...PLANTED_BUCKET_BUGS,
   ...PLANTED_FOLD_BUGS,

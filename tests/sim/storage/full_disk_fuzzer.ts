@@ -22,6 +22,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { INTAKE_LIMITS } from "../../../storage/library/intake.ts";
 import { Walrus } from "../../../storage/library/walrus.ts";
 import { DiskFullError, type FsyncPolicy, LogClosedError } from "../../../storage/mod.ts";
 import { enableSlowAssertions, silentLogger } from "../../../world/mod.ts";
@@ -35,7 +36,7 @@ const TOPIC_COUNTS = [1, 3, 4, 6, 12, 40];
 /** A run ends when the disk has rejected appends in this many steps, or after `STEPS_MAX`. */
 const FULL_STEPS_MAX = 40;
 const STEPS_MAX = 400;
-const FSYNC_POLICIES: readonly FsyncPolicy[] = ["each", "each", "none", { ms: 200 }];
+const FSYNC_POLICIES: readonly FsyncPolicy[] = ["each", "none", "none", { ms: 200 }];
 /** Maximum size of a closed log without unconsumed entries: two data files and the reserve. */
 const DRAINED_BYTES_MAX = 48 * 2 ** 20;
 
@@ -317,7 +318,11 @@ class FullDiskFuzzer {
       random: this.#random,
       logger: silentLogger,
     };
-    const opening = Walrus.openIn(world, { bootId: `boot ${this.#bootCount}`, fsync: this.#fsync });
+    // A large intake that starts at once is the one that a full disk most often blocks.
+    const eager = { ...INTAKE_LIMITS, commitsMin: 1, fileBytesMin: 256 << 10 };
+    const intakeLimits = this.#random.pick([INTAKE_LIMITS, eager]);
+    const bootId = `boot ${this.#bootCount}`;
+    const opening = Walrus.openIn(world, { bootId, fsync: this.#fsync, intakeLimits });
     this.#walrus = await this.#clock.settle(opening);
   }
 

@@ -234,14 +234,17 @@ export class SimDisk implements Disk {
   }
 
   writeCached(write: DiskWrite): Promise<void> {
-    return this.#change(() => {
-      const { buffer, bufferOffset, file, fileOffset, length } = write;
-      const { inode, name } = checkOpen(file);
-      checkRange(write);
-      this.#maybeFail("write", name);
-      inode.write(fileOffset, buffer.slice(bufferOffset, bufferOffset + length));
-      return Promise.resolve();
-    });
+    return this.#change(() => Promise.resolve(this.writeNow(write)));
+  }
+
+  writeNow(write: DiskWrite): void {
+    const { buffer, bufferOffset, file, fileOffset, length } = write;
+    if (this.#dead) throw simError("write", "Io", file.name);
+    this.#assertWritable();
+    const { inode, name } = checkOpen(file);
+    checkRange(write);
+    this.#maybeFail("write", name);
+    inode.write(fileOffset, buffer.slice(bufferOffset, bufferOffset + length));
   }
 
   sync(files: readonly DiskFile[]): Promise<void> {

@@ -1,0 +1,176 @@
+/**
+ * The files of the library's intake (`library/intake.ts`). Each is overwritten from its start,
+ * again and again. Integers are little-endian.
+ *
+ * | bytes | field |
+ * | ----- | ----- |
+ * | 4 + 8 | a random number · the serial number of this use of the file, as a double |
+ * | … | *rounds*: CRC-32C (4), length of the records (4), records |
+ *
+ * A round's checksum covers its length and its records, and continues the checksum of the previous
+ * round, or of the first 12 bytes. So the first invalid round ends the file, whether it is torn or
+ * remains from an earlier use.
+ *
+ * | bytes | field of a record |
+ * | ----- | ----- |
+ * | 4 | the log's index among the names in this file, or 2^32 − 1 if the record adds a name |
+ * | 4 | n, the length of the content |
+ * | 8 | an offset, as a double |
+ * | n | the name in UTF-8; or the entries from that offset on (`common/record_batch.ts`); or nothing, if the offset is a read position |
+ *
+ * @module
+ */
+
+import { asU32, type ReadableDisk } from "../../world/mod.ts";
+import { type Crc32c, type RecordBatch, RecordReader } from "../common/mod.ts";
+
+/** The intake alternates between these files. */
+export const INTAKE_NAMES: readonly string[] = ["intake-a", "intake-b"];
+
+const FILE_HEADER_BYTES = 12;
+const ROUND_HEADER_BYTES = 8;
+const RECORD_HEADER_BYTES = 16;
+const NEW_NAME = 2 ** 32 - 1;
+/** An upper bound of the headers and the name that can precede a record's content. */
+export const INTAKE_OVERHEAD_BYTES_MAX = 1024;
+
+/** Encodes the content of one intake file in memory. */
+export class IntakeWriter {
+  readonly bytes: Uint8Array;
+  /** The end of the records. */
+  end = 0;
+  readonly #view: DataView;
+  readonly #crc: Crc32c;
+  /** The index of each name. */
+  readonly #names: Map<string, number> = new Map();
+  /** The end of the last finished round, or 0. */
+  #finishedEnd = 0;
+  /** Where the header of the unfinished round is, or -1. */
+  #roundStart = -1;
+  #checksum = 0;
+
+  constructor(sizeBytes: number, crc: Crc32c) {
+    this.bytes = new Uint8Array(sizeBytes);
+    this.#view = new DataView(this.bytes.buffer);
+    this.#crc = crc;
+  }
+
+  /** Discards all records. */
+  restart({ salt, serial }: { salt: number; serial: number }): void {
+    this.#view.setUint32(0, asU32(salt), true);
+    this.#view.setFloat64(4, serial, true);
+    this.#checksum = this.#crc(this.bytes, 0, FILE_HEADER_BYTES, 0);
+    this.#names.clear();
+    this.#finishedEnd = 0;
+    this.end = FILE_HEADER_BYTES;
+  }
+
+  /** Adds a record to the current round. Its content ends at {@link end}. */
+  add(logName: string, offset: number, content: Uint8Array): void {
+    if (this.#roundStart < 0) {
+      this.#roundStart = this.end;
+      this.end += ROUND_HEADER_BYTES;
+    }
+    let index = this.#names.get(logName);
+    if (index === undefined) {
+      index = this.#names.size;
+      this.#names.set(logName, index);
+      this.#put(NEW_NAME, 0, new TextEncoder().encode(logName));
+    }
+    this.#put(index, offset, content);
+  }
+
+  /** Ends the round. Returns the start of the bytes to write, which reach up to {@link end}. */
+  finishRound(): number {
+    const at = this.#roundStart;
+    const start = this.#finishedEnd;
+    this.#view.setUint32(at + 4, asU32(this.end - at - ROUND_HEADER_BYTES), true);
+    this.#checksum = this.#crc(this.bytes, at + 4, this.end, this.#checksum);
+    this.#view.setUint32(at, asU32(this.#checksum), true);
+    this.#roundStart = -1;
+    this.#finishedEnd = this.end;
+    return start;
+  }
+
+  #put(index: number, offset: number, content: Uint8Array): void {
+    const at = this.end;
+    this.#view.setUint32(at, asU32(index), true);
+    this.#view.setUint32(at + 4, asU32(content.length), true);
+    this.#view.setFloat64(at + 8, offset, true);
+    this.bytes.set(content, at + RECORD_HEADER_BYTES);
+    this.end = at + RECORD_HEADER_BYTES + content.length;
+  }
+}
+
+/** One append in the intake. */
+export interface IntakeAppend extends RecordBatch {
+  readonly firstOffset: number;
+}
+
+/** What the intake has for one log. */
+export interface IntakeLog {
+  /** Oldest first. */
+  readonly appends: IntakeAppend[];
+  /** The highest read position, or 0. */
+  readOffset: number;
+}
+
+/** Returns the intake's content by log name, or `null` if it has no files. @throws {DiskError} */
+export async function readIntake(
+  disk: Pick<ReadableDisk, "readSmall">,
+  crc: Crc32c,
+): Promise<Map<string, IntakeLog> | null> {
+  const files = await Promise.all(INTAKE_NAMES.map((name) => disk.readSmall(name)));
+  if (files.every((bytes) => bytes === null)) return null;
+  const logs = new Map<string, IntakeLog>();
+  for (const bytes of files) {
+    if (bytes !== null && bytes.length >= FILE_HEADER_BYTES) decodeFile(bytes, { crc, logs });
+  }
+  for (const { appends } of logs.values()) appends.sort((a, b) => a.firstOffset - b.firstOffset);
+  return logs;
+}
+
+/**
+ * Returns the appends that continue a log. The log already has the earlier ones. ⛔ Those after a
+ * gap are dropped: a power loss has taken their predecessors.
+ */
+export function appendsFrom({ appends }: IntakeLog, endOffset: number): IntakeAppend[] {
+  return appends.filter(({ entryCount, firstOffset }) => {
+    if (firstOffset !== endOffset) return false;
+    endOffset += entryCount;
+    return true;
+  });
+}
+
+function decodeFile(
+  bytes: Uint8Array,
+  { crc, logs }: { crc: Crc32c; logs: Map<string, IntakeLog> },
+): void {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const named: IntakeLog[] = [];
+  let checksum = crc(bytes, 0, FILE_HEADER_BYTES, 0);
+  for (let at = FILE_HEADER_BYTES; at + ROUND_HEADER_BYTES <= bytes.length;) {
+    const roundEnd = at + ROUND_HEADER_BYTES + view.getUint32(at + 4, true);
+    if (roundEnd > bytes.length) return;
+    checksum = crc(bytes, at + 4, roundEnd, checksum);
+    if (checksum !== view.getUint32(at, true)) return;
+    for (at += ROUND_HEADER_BYTES; at < roundEnd;) {
+      const index = view.getUint32(at, true);
+      const offset = view.getFloat64(at + 8, true);
+      const start = at + RECORD_HEADER_BYTES;
+      at = start + view.getUint32(at + 4, true);
+      const content = bytes.subarray(start, at);
+      if (index === NEW_NAME) {
+        const name = new TextDecoder().decode(content);
+        if (!logs.has(name)) logs.set(name, { appends: [], readOffset: 0 });
+        named.push(logs.get(name)!);
+        continue;
+      }
+      const log = named[index]!;
+      let count = 0;
+      for (const reader = new RecordReader(content); reader.next();) count++;
+      if (count === 0) log.readOffset = Math.max(log.readOffset, offset);
+      else log.appends.push({ firstOffset: offset, bytes: content, count, entryCount: count });
+    }
+  }
+}

@@ -1,0 +1,65 @@
+import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
+import { drain, newDrive, openWalrusOn, withMethods } from "../../tests/helpers/storage/mod.ts";
+import { getU32 } from "../../world/mod.ts";
+import { DiskFullError } from "../common/mod.ts";
+import { CHECKPOINT_NAMES } from "../layout/mod.ts";
+import { INTAKE_LIMITS } from "./intake.ts";
+
+const OPTIONS = { fsync: "none", intakeLimits: { ...INTAKE_LIMITS, commitsMin: 1 } } as const;
+const textAt = (offset: number) => `${offset}`.padEnd(1000);
+const textsUpTo = (count: number) => Array.from({ length: count }, (_, offset) => textAt(offset));
+
+/** Opens a log whose intake has started, and whose store's commits can be stalled. */
+async function started(drive = newDrive()) {
+  const disk = { isStalled: false };
+  const walrus = await openWalrusOn(drive, OPTIONS, (base) =>
+    withMethods(base, {
+      commit: (...args) => disk.isStalled ? new Promise(() => {}) : base.commit(...args),
+    }));
+  const append = () => walrus.appendForTopic("t", textAt(walrus.topicEntryCount("t")));
+  await append();
+  while (!drive.names().includes("intake-b")) await delay(1);
+  await delay(10);
+  return { append, disk, drive, walrus };
+}
+
+Deno.test("The intake recovers both of its files, whichever is older", async () => {
+  // A file takes about 60 entries.
+  for (const before of [10, 70]) {
+    const { append, disk, drive, walrus } = await started();
+    for (let count = 1; count < before; count++) await append();
+    await walrus.sync();
+    disk.isStalled = true;
+    for (let count = 0; count < 100; count++) await append();
+    assert.equal(walrus.topicSize("t"), 1000 * (before + 100));
+    assert.equal((await walrus.readFrom("t", before - 1)).length, 101);
+    await using reopened = await openWalrusOn(drive);
+    assert.deepEqual(await drain(reopened, "t"), textsUpTo(before + 100));
+  }
+});
+
+Deno.test("The intake keeps the entries that a full disk blocks, and they can be consumed", async () => {
+  const { append, drive, walrus } = await started();
+  drive.capacityBytes = drive.usedBytes;
+  await assert.rejects(async () => {
+    for (;;) await append();
+  }, DiskFullError);
+  const count = walrus.topicEntryCount("t");
+  await walrus.sync();
+  drive.crash("lost");
+  assert(drive.names().includes("intake-a"));
+  await using reopened = await openWalrusOn(drive, { ...OPTIONS, bootId: "next" });
+  assert.deepEqual(await drain(reopened, "t"), textsUpTo(count));
+  drive.capacityBytes = Infinity;
+  assert.equal(await reopened.appendForTopic("t", "next"), count);
+});
+
+Deno.test("The intake raises the format version until it is closed", async () => {
+  const { drive } = await started();
+  const versions = () => CHECKPOINT_NAMES.map((name) => getU32(drive.lookUp(name)!.copy(), 12));
+  assert(versions().includes(2));
+  await (await openWalrusOn(drive)).close();
+  assert.deepEqual(versions(), [1, 1]);
+  assert.deepEqual(drive.names().filter((name) => name.startsWith("intake")), []);
+});
