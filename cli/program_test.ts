@@ -164,7 +164,7 @@ testCli("walrus cli get --peek doesn't advance the cursor", async (cli) => {
   strictEqual((await cli("get", "t", "--peek", "--all")).out, "b\nc\n");
   strictEqual(
     (await cli("get", "t", "--peek", "-n", "1", "--json")).out,
-    '{"partition":0,"offset":1,"text":"b"}\n',
+    '{"partition":0,"partition_count":1,"offset":1,"text":"b"}\n',
   );
   strictEqual((await cli("get", "t")).out, "b\n");
   await cli("put", "t", "d");
@@ -392,7 +392,7 @@ testCli("walrus cli writes and prints keys, headers and partitions", async (cli)
   const printed = out.trimEnd().split("\n").map((line) => JSON.parse(line));
   const { partition, ...first } = printed.find(({ text }) => text === "v 1");
   const headers = [{ name: "from", text: "web" }, { name: "x", text: "a=b" }];
-  deepStrictEqual(first, { offset: 0, key: "a", headers, text: "v 1" });
+  deepStrictEqual(first, { partition_count: 3, offset: 0, key: "a", headers, text: "v 1" });
   ok(partition < 3);
   deepStrictEqual(printed.find(({ text }) => text === "v 2").partition, 2);
   // put --json reads the output of tail --json.
@@ -446,7 +446,7 @@ testCli("walrus cli tail reads from any offset and doesn't move the cursor", asy
   strictEqual((await cli("tail", "t", "--from", "-2", "-n", "1")).out, "c\n");
   strictEqual(
     (await cli("tail", "t", "--from", "3", "-n", "1", "--json")).out,
-    '{"partition":0,"offset":3,"text":"d"}\n',
+    '{"partition":0,"partition_count":1,"offset":3,"text":"d"}\n',
   );
   strictEqual((await cli("tail", "t", "--from", "earliest", "-n", "2", "-0")).out, "a\0b\0");
   strictEqual((await cli("tail", "t", "--from", "start")).code, 2);
@@ -480,7 +480,7 @@ testCli(
     await cli("topics", "trim", "t", "3");
     deepStrictEqual(await cli(...billing), {
       code: 1,
-      out: '{"partition":0,"offset":3,"text":"d"}\n',
+      out: '{"partition":0,"partition_count":1,"offset":3,"text":"d"}\n',
       error: "Skipped 2 messages (offsets 1 to 2): deleted before they were read.\n",
     });
     deepStrictEqual(await cli(...billing), { code: 3, out: "", error: "EMPTY\n" });

@@ -67,6 +67,8 @@ export interface PartitionOffsets {
  */
 export type ListedOffsets = Omit<PartitionOffsets, "lastStableOffset"> & {
   lastStableOffset: number | null;
+  /** The high watermark, or `null` likewise. */
+  endOffset?: number | null;
   /** Whether a transaction is about to change `committedOffset`. */
   hasPendingCommit?: boolean;
 };
@@ -147,6 +149,24 @@ export class Consumer {
         };
       },
     });
+  }
+
+  /** Names the oldest open transaction of a partition, as far as the user may know it. */
+  async transactionIn(topic: string, partition: number): Promise<string> {
+    type Listed = {
+      producerId: string;
+      transactionalId: string | null;
+      waiting: { partition: string }[];
+    };
+    const names = [`${topic}/${partition}`, ...partition === 0 ? [topic] : []];
+    const found = await this.#read<{ transactions: Listed[] }>("GET /v1/transactions", {}).then(
+      ({ transactions }) =>
+        transactions.find(({ waiting }) => waiting.some((each) => names.includes(each.partition))),
+      () => undefined,
+    );
+    if (found === undefined) return "An open transaction";
+    const id = found.transactionalId ?? "without an id";
+    return `The open transaction ${id} of producer ${found.producerId}`;
   }
 
   /** Waits for messages at any of the positions. The node reads them in this order. */

@@ -24,6 +24,11 @@ export class ServerError extends ClientError {
   code: string | null = null;
 }
 
+/** A read to the end of a topic has waited in vain for a transaction to end. */
+export class OpenTransactionError extends ClientError {
+  override readonly name: string = "OpenTransactionError";
+}
+
 /** The user is not authorized. `message` names the missing ACL and how to grant it. */
 export class ForbiddenError extends ServerError {
   override readonly name: string = "ForbiddenError";

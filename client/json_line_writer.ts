@@ -6,6 +6,7 @@
  * | field | value |
  * | ----- | ----- |
  * | `partition` | the partition |
+ * | `partition_count` | the topic's number of partitions, if it is known; `put` compares it with its target's |
  * | `offset` | the offset; `put` ignores it, because the topic assigns offsets |
  * | `timestamp_ms` | milliseconds since the Unix epoch, or -1 if the message has no timestamp |
  * | `key` | omitted if the message has no key |
@@ -29,11 +30,12 @@ const ENCODER = new TextEncoder();
 export function writeJsonLine(
   out: OutputBuffer,
   message: Pick<Message, "value"> & Partial<Message> & { decoded?: unknown },
-  isUtf8: IsUtf8,
+  { isUtf8, partitionCount }: { isUtf8: IsUtf8; partitionCount?: number | undefined },
 ): void {
   const { decoded, headers, key, offset, partition, timestampMs, value } = message;
   out.ascii("{");
   if (partition !== undefined) writeNumber(out, '"partition":', partition);
+  if (partitionCount !== undefined) writeNumber(out, '"partition_count":', partitionCount);
   if (offset !== undefined) writeNumber(out, '"offset":', offset);
   if (timestampMs !== undefined) writeNumber(out, '"timestamp_ms":', timestampMs ?? -1);
   if (key) {

@@ -21,7 +21,7 @@ Deno.test("WalrusClient rejects a value that is not a message, and remains usabl
   for (const misfit of PROBLEMS as string[]) {
     await rejects(
       client.put("t", misfit),
-      /A message must be a string or a Uint8Array, not .+: serialize/,
+      /A message must be a string or a Uint8Array, not .+/,
     );
     await rejects(client.produce("t", ["good", misfit]), InvalidRequestError);
   }

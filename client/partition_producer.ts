@@ -28,17 +28,11 @@ import { partitionOfKey } from "../wire/key_partition.ts";
 import { fieldsOf, RecordWriter } from "../wire/record_writer.ts";
 
 /** A leader forgets a producer after an idle day. It would then store a repeated batch again. */
-export const UNCONFIRMED_AGE_MS_MAX: number = 23 * 3_600_000;
+const UNCONFIRMED_AGE_MS_MAX = 23 * 3_600_000;
 /** Highest epoch that a client may use. The next one is reserved for the server. */
 const EPOCH_MAX = 32_766;
 /** Topics share this many lanes for each leader, so that a stalled topic delays few others. */
 const TOPIC_GROUPS = 16;
-/** These errors may be due to only one record of a batch, or to the size of the batch. */
-const SPLITTABLE_ERROR_CODES: readonly (string | null)[] = [
-  "invalidRequest",
-  "conflict",
-  "tooLarge",
-];
 
 /** Receives the outcomes of the records that were added for it, in their order. */
 export interface Waiter {
@@ -54,6 +48,14 @@ export interface UnconfirmedBatches {
   readonly producer: BatchProducer;
   /** The number of records in each batch. */
   readonly counts: readonly number[];
+  /** Whether they are known not to be stored so far. The rejection of a record is then final. */
+  readonly isAbsent?: boolean;
+}
+
+/** Whether an error may be due to only one record of a batch, or to the size of the batch. */
+export function rejectsRecord(error: Error): boolean {
+  return error instanceof ServerError &&
+    ["invalidRequest", "conflict", "tooLarge"].includes(error.code!);
 }
 
 /** Options of a {@link PartitionProducer}. */
@@ -65,6 +67,10 @@ export interface PartitionProducerOptions {
   readonly producerId: bigint;
   /** Whether a rejected record fails all later ones. Default: they are sent. */
   readonly stopsAtFailure?: boolean;
+  /** With `stopsAtFailure`: whether it goes on after an error for which {@link rejectsRecord}. */
+  readonly skipsRejected?: boolean;
+  /** Called when `unconfirmed` has a new batch, before that is sent. */
+  readonly beforeSend?: () => void;
   /** Default: {@link crc32cByTables}. */
   readonly crc32c?: Crc32c;
   /** Returns a compressed copy of a batch. */
@@ -88,7 +94,7 @@ class Batch {
   /** The records with `earlierCounts`, by their index. */
   deletions: Map<number, Deletion> | null = null;
   /** The number of records, if the batch repeats an unconfirmed one. */
-  readonly fixedCount: number | undefined;
+  fixedCount: number | undefined;
   /** Set when the batch gets its sequence numbers. */
   sent: { readonly producer: BatchProducer; readonly bytes: Uint8Array } | null = null;
   /** Resolves to an offset or an error. */
@@ -144,14 +150,19 @@ class Batch {
   }
 }
 
+/** The batch repeats one of an earlier producer. */
+class EarlierAttemptError extends OutcomeUnknownError {
+  constructor() {
+    super("An earlier attempt may have stored the messages.");
+  }
+}
+
 const UNSENT = { leaderEpoch: 0, crc32c: crc32cByTables } as const;
 
 /** Owns the queued batches and the sequence numbers of one partition. */
 export class PartitionProducer {
   /** The last known leader, or `null`. The owner updates it. */
   leader: number | null = null;
-  /** After a failure with `stopsAtFailure`: the batches whose outcome is unknown, if any. */
-  unconfirmed: UnconfirmedBatches | null = null;
   readonly #options: PartitionProducerOptions;
   readonly #topicGroup: number;
   /** Oldest first. */
@@ -169,6 +180,8 @@ export class PartitionProducer {
   #isSending = false;
   /** With `stopsAtFailure`: the error for all further records. */
   #stopped: Error | null = null;
+  /** After such a failure: the batches whose outcome is unknown, if any. */
+  #failedBatches: UnconfirmedBatches | null = null;
 
   constructor(options: PartitionProducerOptions) {
     const { producerId, unconfirmed } = options;
@@ -176,6 +189,16 @@ export class PartitionProducer {
     this.#topicGroup = partitionOfKey(Buffer.from(options.topic), TOPIC_GROUPS);
     this.#fixedCounts = [...unconfirmed?.counts ?? []];
     this.#next = unconfirmed?.producer ?? { producerId, producerEpoch: 0, baseSequence: 0 };
+  }
+
+  /** The batches that the leader may have stored, although it has not acknowledged them. */
+  get unconfirmed(): UnconfirmedBatches | null {
+    if (this.#stopped !== null) return this.#failedBatches;
+    const counts = this.#batches.flatMap(({ fixedCount, sent, writer }) =>
+      fixedCount ?? (sent === null ? [] : writer.count)
+    ).concat(this.#fixedCounts);
+    const producer = this.#batches[0]?.sent?.producer ?? this.#next;
+    return counts.length === 0 ? null : { producer, counts };
   }
 
   /** Encodes a record of at most `lengthBytes`. */
@@ -201,9 +224,7 @@ export class PartitionProducer {
     const capacityBytes = last?.sent === null ? this.#batchBytesMax : this.#expectedBytes;
     const writer = this.#options.sender.newWriter(Math.max(lengthBytes, capacityBytes));
     const batch = new Batch(writer, this.#fixedCounts.shift());
-    if (batch.fixedCount !== undefined) {
-      batch.unknown = new OutcomeUnknownError("An earlier attempt may have stored the messages.");
-    }
+    if (batch.fixedCount !== undefined) batch.unknown = new EarlierAttemptError();
     this.#batches.push(batch);
     // Defer to a microtask, so that the records of one event loop turn share a batch.
     const send = this.#isSending ? () => this.#sendNew() : () => this.#sendAll();
@@ -273,9 +294,11 @@ export class PartitionProducer {
   async #attempt(batch: Batch, kind: "" | " retries"): Promise<number> {
     const lane = `${this.leader} ${this.#topicGroup}${kind}`;
     const { partition, retry: { signal }, sender, topic } = this.#options;
+    const isFirst = batch.sent === null;
     const { bytes } = batch.sent ??= this.#seal(batch.writer);
     try {
       signal?.throwIfAborted();
+      if (isFirst) this.#options.beforeSend?.();
       const offset = await sender.send({ topic, partition, lane, bytes });
       // KL3. After an error, the retry of the batch is a duplicate, and leads here again.
       if (batch.deletions !== null) await this.#copy(batch.deletions.values());
@@ -315,12 +338,11 @@ export class PartitionProducer {
     const sent = batches.filter((batch) => batch.sent !== null);
     const firsts = await Promise.all(sent.map(({ firstAttempt }) => firstAttempt));
     const code = error instanceof ServerError ? error.code : null;
+    const isAbsent = head.unknown instanceof EarlierAttemptError &&
+      this.#options.unconfirmed!.isAbsent;
+    if (isAbsent && rejectsRecord(error)) head.unknown = null;
     // A write that a full disk has rejected can survive a crash of the node.
-    if (head.unknown !== null || code === "diskFull") {
-      const counts = sent.map(({ writer }) => writer.count);
-      const unsent = batches.slice(sent.length).flatMap(({ fixedCount }) => fixedCount ?? []);
-      this.unconfirmed = { producer: head.sent!.producer, counts: [...counts, ...unsent] };
-    }
+    if (head.unknown !== null || code === "diskFull") this.#failedBatches = this.unconfirmed;
     this.#bumpEpoch();
     if (head.unknown !== null) {
       const text = `${error.message.replace(/\.?$/, ".")} ${head.unknown.message}`;
@@ -331,17 +353,26 @@ export class PartitionProducer {
       return this.#failAll(unknown, results);
     }
     // The head is not stored, so the leader can't have stored a batch behind it.
-    for (const batch of sent) {
-      Object.assign(batch, { sent: null, firstAttempt: null, unknown: null });
+    for (const batch of batches) {
+      Object.assign(batch, {
+        sent: null,
+        firstAttempt: null,
+        unknown: null,
+        fixedCount: undefined,
+      });
     }
     if (code === "outOfOrderSequence") return;
-    const halves = SPLITTABLE_ERROR_CODES.includes(code) ? head.split() : null;
+    const halves = rejectsRecord(error) ? head.split() : null;
     if (halves !== null) {
       if (code === "tooLarge") {
         this.#batchBytesMax = Math.min(this.#batchBytesMax, head.writer.lengthBytes >> 1);
       }
       batches.splice(0, 1, ...halves);
-    } else if (isRetriable(error) || this.#options.stopsAtFailure) this.#failAll(error, []);
+      return;
+    }
+    const { skipsRejected, stopsAtFailure } = this.#options;
+    const stops = stopsAtFailure && !(skipsRejected && rejectsRecord(error));
+    if (stops || isRetriable(error)) this.#failAll(error, []);
     else batches.shift()!.settle(error);
   }
 

@@ -37,7 +37,9 @@ export interface ProducerInit {
   readonly producerId: string;
   readonly topicId: string;
   readonly hasConnectionQuota: boolean;
-  /** The partition counts that a compacted topic has had before. A node of 0.7.0 omits it. */
+  /** A node of 0.7.0 omits this field and the next. */
+  readonly isCompacted?: boolean;
+  /** The partition counts that a compacted topic has had before. */
   readonly earlierCounts?: readonly number[];
   readonly partitionCount: number;
   readonly leaders: readonly (number | null)[];

@@ -8,7 +8,7 @@
 import { Backoff } from "../world/backoff.ts";
 import { type Clock, sleep } from "../world/clock.ts";
 import { untilReturned } from "../world/until_returned.ts";
-import { type Consumer, requireLastStableOffset } from "./consumer.ts";
+import { type Consumer, type ListedOffsets, requireLastStableOffset } from "./consumer.ts";
 import { InvalidRequestError, UnknownTopicError } from "./errors.ts";
 import { FetchBuffer } from "./fetch_buffer.ts";
 import { makeObservable, requireChoice } from "./iteration.ts";
@@ -24,6 +24,7 @@ import {
   unreadableError,
 } from "./loop_errors.ts";
 import type { Loop, RunningWorkers } from "./running_workers.ts";
+import { settledOffsets, untilOf } from "./settled_offsets.ts";
 import { LOOP } from "./signatures.ts";
 import { startOffsetsOf, type TailStart } from "./start_offsets.ts";
 import { type Delivery, type Position, TopicPoller } from "./topic_poller.ts";
@@ -81,8 +82,9 @@ export interface TailOptions {
     },
   ) => void;
   /**
-   * If `false`, the loop stops at the current end of the topic. During an outage, it then fails
-   * after the request timeout instead of retrying forever. Default: `true`.
+   * If `false`, the loop stops at the current end of the topic. It first waits for the open
+   * transactions before that end. After the request timeout, it throws `OpenTransactionError`.
+   * During an outage, it also fails after that time instead of retrying forever. Default: `true`.
    */
   follow?: boolean;
   /** The offset before which to stop, or one for each partition. It implies `follow: false`. */
@@ -183,7 +185,10 @@ export function batches(
 /** The record batches that one response has for a partition. */
 export type FetchedBatches = DecodedRange & { readonly bytes: Uint8Array };
 
-/** Like {@link tail}, but leaves the decoding to the caller, who uses a `MessageCursor`. */
+/**
+ * Like {@link tail}, but leaves the decoding to the caller, who uses a `MessageCursor`. Without a
+ * group and `follow`, it reads one partition after another.
+ */
 export function ranges(
   deps: TailDeps,
   name: string,
@@ -192,13 +197,15 @@ export function ranges(
   const decode = (bytes: Uint8Array, range: DecodedRange) => (
     { messages: [{ ...range, bytes }], unreadable: [] }
   );
-  const single = { ...options, name, hasBatches: false, maxMessages: 1, decode };
+  const isOrdered = options.follow === false && options.group === undefined;
+  const single = { ...options, name, hasBatches: false, isOrdered, maxMessages: 1, decode };
   return new Tail(deps, single).loop(([range]) => range!);
 }
 
 type LoopOptions<M> = BatchOptions & {
   name: string;
   hasBatches: boolean;
+  isOrdered?: boolean;
   decode(bytes: Uint8Array, range: DecodedRange): { messages: M[]; unreadable: OffsetRange[] };
 };
 
@@ -422,6 +429,7 @@ class Tail<M extends MessagePosition> implements Loop {
       topicId: this.#topicId,
       maxBytes,
       signal,
+      isOrdered: this.#options.isOrdered ?? false,
       onResponse: (count) => {
         this.#errors.phase = "running";
         while (takesAdded && this.#positions.size < count) {
@@ -456,7 +464,7 @@ class Tail<M extends MessagePosition> implements Loop {
     const { from = follow && group === undefined ? "latest" : "earliest" } = this.#options;
     const isNewTopic = this.#mode === "each" && follow && await this.#awaitTopic();
     const positions = await this.#retry(async () => {
-      const all = await this.#deps.consumer.offsets(name, group);
+      const all = await (follow ? this.#deps.consumer.offsets(name, group) : this.#settled(group));
       this.#topicId = topicId ?? all[0]!.topicId;
       // ⛔ Apply `from` only if the group has no committed offset in any partition. Otherwise, a
       // partition without one was probably added since the group's last run. Read it from its
@@ -545,7 +553,7 @@ class Tail<M extends MessagePosition> implements Loop {
   async #findEndOffsets(positions: readonly Position[]): Promise<void> {
     if (positions.every(({ endOffset }) => endOffset < Infinity)) return;
     await this.#retry(async () => {
-      const listed = await this.#deps.consumer.offsets(this.#options.name, undefined);
+      const listed = await this.#settled(undefined);
       for (const [i, position] of positions.entries()) {
         if (position.endOffset < Infinity || listed[i] === undefined) continue;
         position.endOffset = Math.min(
@@ -557,9 +565,13 @@ class Tail<M extends MessagePosition> implements Loop {
     });
   }
 
+  #settled(group: string | undefined): Promise<ListedOffsets[]> {
+    const { name, until } = this.#options;
+    return settledOffsets(name, { ...this.#deps, group, signal: this.#signal, until });
+  }
+
   #untilOf({ partition }: { partition: number }): number {
-    const { until = Infinity } = this.#options;
-    return typeof until === "number" ? until : until[partition] ?? 0;
+    return untilOf(this.#options.until, partition);
   }
 
   /** An added partition starts at offset 0, because all its messages are new. */

@@ -25,6 +25,7 @@ const FETCHERS = 8;
 const SLOW_FETCHERS_MAX = 4;
 /** Minimum interval between two probes of unavailable partitions. */
 const PROBE_INTERVAL_MS = 1000;
+const ORDERED_WIDTH_MAX = 256;
 const FETCH_BYTES_MAX = 1024 * 1024;
 
 /** The consumer position in one partition. */
@@ -54,6 +55,8 @@ interface Fetcher {
   readonly positions: Map<number, Position>;
   /** Cancels the poll. Set until the loop consumes the poll's result. */
   poll: AbortController | null;
+  /** With `isOrdered`: the number of partitions in the next poll. */
+  width: number;
 }
 
 /** A completed poll. `response` is `null` if it was canceled. */
@@ -81,6 +84,8 @@ export interface PollerOptions {
   readonly topic: string;
   readonly topicId: string;
   readonly maxBytes: number | undefined;
+  /** Whether a partition is delivered only after those that were added before it have ended. */
+  readonly isOrdered: boolean;
   /** Cancels all requests. */
   readonly signal: AbortSignal;
   /** Called for each response. */
@@ -93,7 +98,7 @@ export class TopicPoller {
   readonly #signal: AbortSignal;
   readonly #fetchers: Fetcher[] = Array.from(
     { length: FETCHERS },
-    () => ({ positions: new Map(), poll: null }),
+    () => ({ positions: new Map(), poll: null, width: 1 }),
   );
   /** Each of these polls one slow partition once, and then returns it to its regular fetcher. */
   readonly #slowFetchers: Set<Fetcher> = new Set();
@@ -129,7 +134,7 @@ export class TopicPoller {
   }
 
   #fetcherOf({ partition }: Position): Fetcher {
-    return this.#fetchers[partition % FETCHERS]!;
+    return this.#fetchers[this.#options.isOrdered ? 0 : partition % FETCHERS]!;
   }
 
   /** Whether {@link next} would return without waiting. */
@@ -171,6 +176,8 @@ export class TopicPoller {
       partition,
       nextOffset: logStartOffset,
     }));
+    this.#options.onResponse(partitionCount);
+    if (this.#options.isOrdered) return inOrder(fetcher, [...partitions, ...skips]);
     const deliveries = [...partitions, ...skips].map((result) => {
       const { nextOffset, partition } = result;
       const position = positions.get(partition)!;
@@ -181,7 +188,6 @@ export class TopicPoller {
     });
     for (const partition of unavailable) moveToBack(fetcher, partition);
     if (slow !== null) this.#isolate(fetcher, positions.get(slow)!);
-    this.#options.onResponse(partitionCount);
     return deliveries;
   }
 
@@ -192,7 +198,7 @@ export class TopicPoller {
     const { partition } = position;
     if (this.#slowFetchers.size === SLOW_FETCHERS_MAX) return moveToBack(fetcher, partition);
     fetcher.positions.delete(partition);
-    this.#slowFetchers.add({ positions: new Map([[partition, position]]), poll: null });
+    this.#slowFetchers.add({ positions: new Map([[partition, position]]), poll: null, width: 1 });
   }
 
   /** Starts a poll for each fetcher that needs one. Returns whether any fetcher has a poll. */
@@ -206,6 +212,7 @@ export class TopicPoller {
     const positions = [];
     for (const { endOffset, fetchOffset: offset, partition } of fetcher.positions.values()) {
       if (offset < endOffset) positions.push({ partition, offset });
+      if (this.#options.isOrdered && positions.length === fetcher.width) break;
     }
     if (positions.length === 0) return;
     fetcher.poll = new AbortController();
@@ -273,6 +280,29 @@ export class TopicPoller {
   #retry<T>(send: () => Promise<T>): Promise<T> {
     return this.#options.retry(send, this.#signal);
   }
+}
+
+/**
+ * Takes the results up to the first partition that has not ended, and discards the others. Polls
+ * widen while they finish all their partitions, so that small ones share a request.
+ */
+function inOrder(
+  fetcher: Fetcher,
+  results: readonly (Pick<Delivery, "bytes" | "nextOffset"> & { partition: number })[],
+): Delivery[] {
+  const deliveries: Delivery[] = [];
+  let endedCount = 0;
+  for (const position of fetcher.positions.values()) {
+    const { fetchOffset, partition } = position;
+    const result = results.find((each) => each.partition === partition);
+    if (result !== undefined) deliveries.push({ ...result, fetchOffset, position });
+    position.fetchOffset = result?.nextOffset ?? fetchOffset;
+    if (position.fetchOffset < position.endOffset) break;
+    fetcher.positions.delete(partition);
+    endedCount++;
+  }
+  fetcher.width = Math.min(ORDERED_WIDTH_MAX, Math.max(1, 2 * endedCount));
+  return deliveries;
 }
 
 function moveToBack({ positions }: Fetcher, partition: number): void {

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { parseIsoTime } from "../world/iso_time.ts";
 import type { RecordFields } from "./record_writer.ts";
 
 /**
@@ -22,13 +23,8 @@ export const DELAY_MS_MAX: number = 366 * 86_400_000;
 const EPOCH_MS_MIN = 1e12;
 /** Maximum length of the header value, in bytes. It may include a time zone name. */
 const TIME_BYTES_MAX = 80;
-const NANOS_PER_MS = 1e6;
 const DELIVER_AFTER_BYTES = new TextEncoder().encode(DELIVER_AFTER);
 const DECODER = new TextDecoder();
-/** Hours, and optionally minutes, seconds and a fraction. */
-const CLOCK = /^([01]\d|2[0-3])(?:(:?)([0-5]\d)(?:\2([0-5]\d|60)(?:[.,](\d{1,9}))?)?)?$/;
-/** A date, a time, an offset, and any annotations, such as `[Europe/Paris]`. */
-const TIMESTAMP = /^(\d{4})(-?)(\d\d)\2(\d\d)[T ]([\d:.,]+)(?:Z|([+-])([\d:.,]+))(?:\[[^\]]+\])*$/i;
 
 /**
  * Returns the latest `walrus-deliver-after` of a message in milliseconds since the Unix epoch, or 0
@@ -54,7 +50,11 @@ export function deliverAfterIn(fields: RecordFields, dateMs: number): number | s
 export function parseDeliverAfter(value: Uint8Array, dateMs: number): number | string {
   const text = DECODER.decode(value.subarray(0, TIME_BYTES_MAX + 1));
   const isNumber = /^\d+(\.\d+)?$/.test(text);
-  const ms = value.length > TIME_BYTES_MAX ? NaN : isNumber ? Math.ceil(Number(text)) : isoMs(text);
+  const ms = value.length > TIME_BYTES_MAX
+    ? NaN
+    : isNumber
+    ? Math.ceil(Number(text))
+    : parseIsoTime(text, "none", Math.ceil);
   const problem = Number.isNaN(ms)
     ? "is not a timestamp with a time zone"
     : isNumber && ms > 0 && ms < EPOCH_MS_MIN
@@ -65,24 +65,4 @@ export function parseDeliverAfter(value: Uint8Array, dateMs: number): number | s
   if (problem === null) return ms;
   return `header ${DELIVER_AFTER}=${JSON.stringify(text)} ${problem}: ` +
     `expected milliseconds since the Unix epoch, or ISO 8601 such as 2027-01-31T08:00:00Z`;
-}
-
-/**
- * Parses an RFC 9557 timestamp, a superset of RFC 3339, and rounds it up to milliseconds. `NaN` if
- * invalid. It agrees with `Temporal.Instant.from`, which Node.js 20 lacks.
- */
-function isoMs(text: string): number {
-  const [, year, , month, day, time = "", sign, offset = "00"] = TIMESTAMP.exec(text) ?? [];
-  const date = new Date(`${year}-${month}-${day}T00:00:00Z`);
-  // `Date` takes February 30 for a day in March.
-  if (date.getUTCDate() !== Number(day)) return NaN;
-  const nanos = nanosOf(time) + (sign === "-" ? 1 : -1) * nanosOf(offset);
-  return date.getTime() + Math.ceil(nanos / NANOS_PER_MS);
-}
-
-/** A leap second counts as the second before it. */
-function nanosOf(clock: string): number {
-  const [, hours, , minutes = 0, seconds = 0, fraction = ""] = CLOCK.exec(clock) ?? [];
-  const whole = 3600 * Number(hours) + 60 * Number(minutes) + Math.min(59, Number(seconds));
-  return 1e9 * whole + Number(fraction.padEnd(9, "0"));
 }

@@ -24,6 +24,7 @@ Deno.test("parseIsoTime() refuses a time that doesn't exist", () => {
     "2026-01-01T24:30",
     "2026-01-01T10",
     "1",
+    "20260101",
   ];
   for (const text of texts) assert.equal(parseIsoTime(text, "utc"), NaN, text);
 });

@@ -7,6 +7,27 @@
 /** Maximum number of a path's names that one field's name can span. */
 const JOINED_NAMES_MAX = 8;
 
+/** The spellings that {@link parseJsonPath} accepts, for messages. */
+export const JSON_PATH_FORMS = 'a path such as user.id, items[0].sku or .tags["a b"]';
+
+/** One step: an index or all elements in brackets, a quoted name, or a plain name. */
+const STEP = /\.?\[(\d*|\*)\]|\.?\[(?:"([^"\\]*)"|'([^'\\]*)')\]|\."([^"\\]*)"|\.([^.[\]"]+)/gy;
+
+/**
+ * Returns the names and indexes of a path, also in the spellings of jq and JSONPath. Returns `null`
+ * for their other syntax, such as `..id`, `items.*` or `items | length`.
+ */
+export function parseJsonPath(text: string): string[] | null {
+  const dotted = text.trim().replace(/^\$(?=[.[])/, "").replace(/^(?![.[])/, ".");
+  const steps = [...dotted.matchAll(STEP)];
+  if (steps.map(([step]) => step).join("") !== dotted) return null;
+  if (steps.some(({ 5: plain = "" }) => /^\*$| \| |\(\)$|\?$/.test(plain))) return null;
+  // A name applies to all elements of an array anyway.
+  return steps.flatMap(([, index, ...names]) =>
+    index === "" || index === "*" ? [] : index ?? names.find((name) => name !== undefined)!
+  );
+}
+
 /**
  * Returns the values at a path. In an array, a number selects one element, and a name applies to
  * every element. `length` also selects the length of an array. A field's name may have dots.

@@ -33,7 +33,12 @@ export function bytesProblem(value: unknown, what: string): string | null {
     return null;
   }
   const kind = kindOf(value);
-  return `${what} must be a string or a Uint8Array, not ${kind}: serialize it first, for example with JSON.stringify().`;
+  const advice = ArrayBuffer.isView(value)
+    ? "pass new Uint8Array(view.buffer, view.byteOffset, view.byteLength)"
+    : value instanceof ArrayBuffer
+    ? "pass new Uint8Array(buffer)"
+    : "serialize it first, for example with JSON.stringify()";
+  return `${what} must be a string or a Uint8Array, not ${kind}: ${advice}.`;
 }
 
 const UINT8_ARRAY = "[object Uint8Array]";

@@ -15,9 +15,14 @@ export const TIME_FORMS = "2h (ago), 10:30, 2026-12-20 or 2026-12-20T10:30Z";
  * a date, or a date and time. Times are local unless they have a zone suffix such as `Z` or
  * `+01:00`.
  *
- * @returns Milliseconds since the Unix epoch, or `null` if the time is invalid or in the future.
+ * @returns Milliseconds since the Unix epoch, or `null` if the time is invalid, or in the
+ * future without `allowsFuture`.
  */
-export function parseTime(text: string, nowMs: number): number | null {
+export function parseTime(
+  text: string,
+  nowMs: number,
+  { allowsFuture = false } = {},
+): number | null {
   const agoMs = /^\d.*[a-z]$/.test(text)
     ? amountOf(text.replace(/ ago$/, ""), "milliseconds")
     : NaN;
@@ -25,7 +30,7 @@ export function parseTime(text: string, nowMs: number): number | null {
   const isTimeOfDay = /^\d{1,2}:\d{2}(:\d{2})?$/.test(text);
   const dated = isTimeOfDay ? `${localDay(nowMs)} ${text.replace(/^\d:/, "0$&")}` : text;
   const ms = parseIsoTime(dated, "local");
-  return ms <= nowMs ? ms : null;
+  return ms <= (allowsFuture ? Infinity : nowMs) ? ms : null;
 }
 
 function localDay(nowMs: number): string {

@@ -23,8 +23,15 @@ export async function get(client: WalrusClient, options: ReadOptions<GetFlags>):
   const count = flags.all ? Infinity : flags.count;
   if (flags.peek) {
     const from = await sharedCursorsOf(client, topic);
-    return await tail(client, { ...options, flags: { ...flags, count, from, follow: false } });
+    // Like `GET`, it stops at an open transaction.
+    const until: number[] = [];
+    for (const each of await client.offsets(topic)) until[each.partition] = each.lastStableOffset;
+    return await tail(client, {
+      ...options,
+      flags: { ...flags, count, from, until, follow: false },
+    });
   }
+  const hasSkipped = await reportDeleted(client, options);
   const printer = new MessagePrinter(output, flags);
   let printed = 0;
   // ⛔ A `GET` consumes its message, so send the next only when this one is written.
@@ -41,7 +48,30 @@ export async function get(client: WalrusClient, options: ReadOptions<GetFlags>):
     }
   }
   if (printed === 0) output.error(`${output.paintError("dim", "EMPTY")}\n`);
+  if (hasSkipped) return EXIT.failure;
   return printed === 0 ? EXIT.empty : EXIT.ok;
+}
+
+/** `GET` can't tell that it skips deleted messages. Returns whether `--all` will skip any. */
+async function reportDeleted(
+  client: WalrusClient,
+  { deps, flags, topic: name }: ReadOptions<GetFlags>,
+): Promise<boolean> {
+  const { partition: requested, topic } = splitPartition(name)!;
+  // The user may lack the right to describe the topic.
+  const details = await client.http<TopicDetails>(`GET /v1/topics/${topic}`).catch(() => null);
+  const behind =
+    details?.partitions.filter(({ logStartOffset, partition, sharedCursor }) =>
+      (requested === null || partition === requested) && sharedCursor !== null &&
+      sharedCursor < logStartOffset
+    ) ?? [];
+  for (const { logStartOffset, partition, sharedCursor } of behind) {
+    const last = logStartOffset - 1;
+    deps.warn(
+      `Offsets ${sharedCursor} to ${last} of partition ${partition} were deleted before get read them.`,
+    );
+  }
+  return behind.length > 0 && flags.all === true;
 }
 
 /** Returns the shared cursor's offset in each partition. Only the partition leaders track it. */

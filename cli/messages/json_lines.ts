@@ -20,6 +20,10 @@ export interface LineMessage {
   readonly fields: (Uint8Array | null)[];
   readonly timestampMs: number | undefined;
   readonly partition: number | undefined;
+  /** The number of partitions of the topic that the line was exported from. */
+  readonly partitionCount?: number | undefined;
+  /** Whether the line looks like one of an export, although it may have no partition count. */
+  readonly isExported?: boolean;
 }
 
 /** Maximum length of a value when it is quoted in an error. */
@@ -32,6 +36,7 @@ const MESSAGE_FIELDS: readonly string[] = [
   "headers",
   "timestamp_ms",
   "partition",
+  "partition_count",
   "offset",
   "decoded",
 ];
@@ -55,9 +60,13 @@ export function parseJsonLine(text: string): LineMessage {
     if (headerValue === undefined) throw fieldError("headers", each, '"text" or "base64"');
     fields.push(textBytes("name", header.name), headerValue);
   }
-  integerOf(line, "offset", 0);
-  const timestampMs = integerOf(line, "timestamp_ms", -1);
-  return { fields, timestampMs, partition: integerOf(line, "partition", 0) };
+  return {
+    fields,
+    isExported: integerOf(line, "offset", 0) !== undefined || "timestamp_ms" in line,
+    timestampMs: integerOf(line, "timestamp_ms", -1),
+    partition: integerOf(line, "partition", 0),
+    partitionCount: integerOf(line, "partition_count", 1),
+  };
 }
 
 /** Calls `parse`. @throws {FailureError} with the position, if the text is not JSON. */

@@ -2,8 +2,9 @@
  * Moves messages in and out for `put`, `tail`, `get`, `lookup` and `dump`, a batch at a time.
  * `cli/shell/message_commands.ts` defines the commands, and loads these files on demand.
  *
- * - In: `put.ts` reads the input, `line_records.ts` converts its lines, and `load.ts` sends them.
- *   `resume_point.ts` describes where an interrupted load continues.
+ * - In: `put.ts` runs the command, `feeder.ts` reads the input, `line_records.ts` converts its
+ * lines, and `load.ts` sends them. `progress_file.ts` describes where an interrupted load
+ * continues.
  * - Out: `tail.ts` reads batches, `search.ts` filtered pages, and `get.ts` the shared cursor.
  *   `printer.ts` formats the messages.
  * - Both: `json_lines.ts` parses the lines of `--json`, and `schemas.ts` uses the schema registry.

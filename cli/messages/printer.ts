@@ -49,6 +49,8 @@ const FIELDS: Readonly<
 
 /** Buffers its output. Call {@link flush} before a message counts as printed. */
 export class MessagePrinter {
+  /** The number of partitions of the messages' topic, for `--json`. */
+  partitionCount: number | undefined;
   readonly #out: OutputBuffer;
   readonly #flags: FormatFlags;
   readonly #isTerminal: boolean;
@@ -74,7 +76,7 @@ export class MessagePrinter {
   print(message: PrintedMessage): void {
     const out = this.#out;
     const { format, hex, json, null: isNulTerminated, raw } = this.#flags;
-    if (json) return writeJsonLine(out, message, isUtf8);
+    if (json) return writeJsonLine(out, message, { isUtf8, partitionCount: this.partitionCount });
     if (hex) return out.text(hexOf(message.value ?? NO_BYTES));
     if (format) {
       for (const part of format) {

@@ -1,46 +1,42 @@
 /**
- * `put`: reads the input, passes its messages to a `Load`, and reports the outcome. It stores all
- * of its input, or says where it stopped and how to continue.
+ * `put`: runs a `Load` for its input, or one for each file of a followed log, and reports the
+ * outcome. It stores all of its input, or says where it stopped and how to continue.
  *
  * @module
  */
 
 import { gzipSync, zstdCompressSync } from "node:zlib";
+import { requireLastStableOffset } from "../../client/consumer.ts";
 import { INTERNALS } from "../../client/internals.ts";
 import { OutcomeUnknownError } from "../../client/errors.ts";
 import type { HttpTransport } from "../../client/http_transport.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import { UNCONFIRMED_AGE_MS_MAX } from "../../client/partition_producer.ts";
-import { initProducer } from "../../client/producer.ts";
+import { initProducer, type ProducerInit } from "../../client/producer.ts";
 import { retry, type RetryOptions } from "../../client/retry.ts";
 import { withRecords } from "../../wire/batch_header.ts";
-import { MAX_FRAME_BYTES_DEFAULT, splitPartition } from "../../wire/mod.ts";
+import { splitPartition } from "../../wire/mod.ts";
 import { type Crc32c, crc32cByTables } from "../../storage/common/crc32c.ts";
-import { concatBytes, LineReader, NotTextError, untilAborted } from "../../world/mod.ts";
+import { concatBytes, NotTextError } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
 import type { Input } from "../common/input_file.ts";
-import { FailureError, FailureWithStepsError, UsageError } from "../common/mod.ts";
+import { FailureError, FailureWithStepsError } from "../common/mod.ts";
 import { withProgress } from "../common/progress.ts";
 import { printOk, type ShellDeps } from "../shell/parts.ts";
 import type { PutFlags } from "../shell/put_command.ts";
-import { pause } from "../shell/signals.ts";
-import type { LineMessage } from "./json_lines.ts";
-import { lineParserOf } from "./line_records.ts";
-import { Load, type LoadFailure } from "./load.ts";
-import { decodeResumePoint, encodeResumePoint, type ResumePoint } from "./resume_point.ts";
-import { encodeAll } from "./schemas.ts";
+import { delimiterOf, Feeder } from "./feeder.ts";
+import { findAfter, findByStart, FollowedFile, TruncatedError } from "./followed_file.ts";
+import { ChangedInputError, InputChecksum, NO_CHECK } from "./input_checksum.ts";
+import { Load, type LoadOptions } from "./load.ts";
+import { currentBoot, LoadRecorder, START_BYTES, startOf } from "./load_recorder.ts";
+import type { LoadFailure } from "./partition_load.ts";
+import type { Progress } from "./progress_file.ts";
+import { Rejects } from "./rejects.ts";
+import { mayDouble, searchBatches, type SearchDeps } from "./unconfirmed_batches.ts";
 
-/** JSON escapes a byte as at most six, so a line can be that much longer than its message. */
-const JSON_LINE_BYTES_MAX = 6 * MAX_FRAME_BYTES_DEFAULT;
 /** After a signal, the requests in flight have this long to complete, in milliseconds. */
 const DRAIN_MS = 3000;
 /** An outage that is shorter than this is not reported. */
 const FAILOVER_MS = 3000;
-/**
- * Ctrl-C also ends the program that writes to the pipe, perhaps within a line. So an unterminated
- * last line waits this long for the signal.
- */
-const SIGNAL_DELAY_MS = 20;
 const NATIVE_CRC_BYTES_MIN = 32 * 1024 * 1024;
 const COMPRESSORS = { gzip: gzipSync, zstd: zstdCompressSync } as const;
 
@@ -51,6 +47,8 @@ export interface PutOptions {
   /** The lines, or with `isSingle` the only message. */
   readonly input: Input;
   readonly isSingle: boolean;
+  /** The real path of the input, or `-` for a stream. */
+  readonly inputName: string;
   readonly flags: PutFlags;
   readonly deps: ShellDeps;
   readonly signal: AbortSignal;
@@ -58,9 +56,8 @@ export interface PutOptions {
 
 /** Stores the input, and prints the result. @throws {FailureError | ClientError} */
 export async function put(client: WalrusClient, options: PutOptions): Promise<void> {
-  const { deps: { output }, flags, input, isSingle, name, signal } = options;
-  const { partition, topic } = splitPartition(name)!;
-  const resume = resumePointOf(flags.resume ?? "0", topic);
+  const { deps: { warn }, flags, inputName, isSingle, name, signal } = options;
+  const { topic } = splitPartition(name)!;
   const canceled = new AbortController();
   const interrupted = new FailureError("Interrupted");
   let timer: ReturnType<typeof setTimeout> | undefined;
@@ -73,34 +70,331 @@ export async function put(client: WalrusClient, options: PutOptions): Promise<vo
     const deps = { ...limits, transport: { send } };
     canceled.signal.addEventListener("abort", () => deps.kafka.disconnect());
     const retrying = { ...retryOptionsOf(limits, options), signal: canceled.signal };
-    const codec = flags.compression;
-    const crc32c = await crc32cFor(input);
-    const load = new Load({
-      crc32c,
-      deps,
-      retry: retrying,
-      topic,
-      partition,
-      resume,
-      init: await initProducer(topic, { ...deps, ...retrying }),
-      compress: codec &&
-        ((batch) => withRecords(batch, { codec, convert: COMPRESSORS[codec], crc32c })),
+    const init = await initProducer(topic, { ...deps, ...retrying });
+    const { input, peek } = peekable(options.input);
+    const isResumed = flags.resume || flags.resend;
+    const mode = flags.restart
+      ? "restart"
+      : flags.follow
+      ? "continue"
+      : isResumed
+      ? "resume"
+      : "new";
+    const choice = { input: inputName, mode, path: flags.progress, peek, topic, warn } as const;
+    const rejects = flags.rejects === undefined ? null : new Rejects(flags.rejects, inputName);
+    using recorder = isSingle
+      ? new LoadRecorder(null, null, warn)
+      : await LoadRecorder.open({ ...choice, topicId: init.topicId });
+    const { consumer } = client[INTERNALS].tailDeps;
+    const job = new PutJob({
+      ...options,
+      interrupted,
+      recorder,
+      rejects,
+      sending: { deps, retry: retrying, crc32c: await crc32cFor(input) },
+      send: (request, sendOptions) => retry(() => send(request, sendOptions), retrying),
+      offsetsOf: (partition) =>
+        retry(async () => {
+          const [listed] = await consumer.offsets(`${topic}/${partition}`, undefined);
+          requireLastStableOffset(listed!);
+          return listed!;
+        }, retrying),
     });
-    const http: WalrusClient["http"] = (request, body) =>
-      retry(() => send(request, { body }), retrying);
-    const feeder = new Feeder(load, { ...options, firstLine: resume.line + 1, http, topic });
-    const isSilent = !output.isErrorTerminal || isSingle ||
-      (input.sizeBytes === Infinity && Deno.stdin.isTerminal());
-    const failure = await withProgress(
-      { output, isSilent, totalBytes: input.sizeBytes },
-      async (onProgress) => await load.finish(await feeder.feed(onProgress, interrupted)),
-    );
-    if (failure !== null) throw isSingle ? failure.error : explain(failure, flags);
-    printResult(load, options);
+    await (flags.follow ? job.follow(init) : job.load(input, init));
+    job.printResult();
   } finally {
     signal.removeEventListener("abort", onSignal);
     clearTimeout(timer);
   }
+}
+
+interface PutJobOptions extends PutOptions, Pick<SearchDeps, "offsetsOf" | "send"> {
+  readonly interrupted: Error;
+  readonly recorder: LoadRecorder;
+  readonly rejects: Rejects | null;
+  readonly sending: Required<Pick<LoadOptions, "crc32c" | "deps" | "retry">>;
+}
+
+/** The outcome of one input. */
+interface Outcome {
+  readonly failure: LoadFailure | null;
+  /** `null` if the input was not found to be that of the unfinished load. */
+  readonly progress: Pick<Progress, "line" | "partitions"> | null;
+}
+
+/** Owns the counts of one `put`. */
+class PutJob {
+  readonly #options: PutJobOptions;
+  readonly #topic: string;
+  /** By partition. */
+  readonly #counts: number[] = [];
+  #lastOffset = -1;
+
+  constructor(options: PutJobOptions) {
+    this.#options = options;
+    this.#topic = splitPartition(options.name)!.topic;
+  }
+
+  async load(input: Input, init: ProducerInit): Promise<void> {
+    const { isSingle, recorder } = this.#options;
+    const outcome = await this.#run(input, {
+      earlier: recorder.earlier ?? this.#fresh(init),
+      init,
+    });
+    if (outcome.failure === null) return recorder.remove();
+    throw isSingle ? outcome.failure.error : this.#explain(outcome);
+  }
+
+  /** Loads the files of a log one after another, until a signal. */
+  async follow(init: ProducerInit): Promise<void> {
+    const { deps: { warn }, inputName: logPath, interrupted, recorder, sending, signal } =
+      this.#options;
+    let earlier = recorder.earlier ?? this.#fresh(init);
+    for (let wasTruncated = false;;) {
+      const hasLines = earlier.check.lastLine > 0;
+      let path = hasLines
+        ? findByStart(logPath, earlier.start)
+        : findAfter(logPath, earlier.previousFileMs);
+      if (path === null && !wasTruncated) {
+        throw new FailureWithStepsError(
+          `The file that was followed as ${logPath} is gone, perhaps with lines that are not stored.`,
+          ["Restore it under a rotated name, or add --restart to continue with the current file."],
+        );
+      }
+      if (path === null) {
+        warn(`${logPath} was truncated. Any lines that were written just before are lost.`);
+        [earlier, path] = [this.#fresh(init), logPath];
+      }
+      const file = new FollowedFile(path, { logPath, signal });
+      const outcome = await this.#run(file, { earlier, init });
+      const error = outcome.failure?.error;
+      if (error === interrupted && unconfirmedCountOf(outcome.progress) === 0) return;
+      wasTruncated = error instanceof TruncatedError;
+      if (error !== undefined && !wasTruncated) throw this.#explain(outcome);
+      init = await initProducer(this.#topic, { ...sending.deps, ...sending.retry });
+      earlier = wasTruncated
+        ? { ...recorder.current, boot: null }
+        : { ...this.#fresh(init), topicId: earlier.topicId, previousFileMs: file.changedMs };
+    }
+  }
+
+  #fresh({ partitionCount, producerId, topicId }: ProducerInit): Progress {
+    return {
+      topicId,
+      input: this.#options.inputName,
+      flags: messageFlagsOf(this.#options),
+      seed: Number(producerId.slice(-6)),
+      partitionCount,
+      start: startOf(new Uint8Array(0)),
+      line: 0,
+      check: NO_CHECK,
+      failedLine: null,
+      keySchemaId: null,
+      previousFileMs: null,
+      boot: null,
+      partitions: [],
+    };
+  }
+
+  async #run(input: Input, start: { earlier: Progress; init: ProducerInit }): Promise<Outcome> {
+    const { deps: { output }, flags, interrupted, isSingle, name } = this.#options;
+    const { recorder, rejects, send, sending } = this.#options;
+    const earlier = await this.#resumable(start.earlier, start.init);
+    recorder.set(earlier);
+    const checksum = new InputChecksum({ delimiter: delimiterOf(flags), expected: earlier.check });
+    const { crc32c } = sending;
+    const codec = flags.compression;
+    const load = new Load({
+      ...sending,
+      ...splitPartition(name)!,
+      init: start.init,
+      earlier,
+      input: checksum,
+      recorder,
+      hasKeySchema: flags.keySchema !== undefined,
+      keepsPartitions: flags.keepPartitions ?? false,
+      onRejected: rejects &&
+        ((rejection) => rejects.add(rejection, checksum.lineAt(rejection.line))),
+      compress: codec &&
+        ((batch) => withRecords(batch, { codec, convert: COMPRESSORS[codec], crc32c })),
+    });
+    const http: WalrusClient["http"] = (request, body) => send(request, { body });
+    const feeder = new Feeder(load, {
+      ...this.#options,
+      checksum,
+      earlier,
+      http,
+      input,
+      topic: this.#topic,
+    });
+    const isSilent = !output.isErrorTerminal || isSingle || flags.follow === true ||
+      (input.sizeBytes === Infinity && Deno.stdin.isTerminal());
+    return await withProgress(
+      { output, isSilent, totalBytes: input.sizeBytes },
+      async (onProgress) => {
+        const stop = await feeder.feed(onProgress, interrupted);
+        if (!load.isVerified) return { failure: stop, progress: null };
+        const outcome = await load.finish(stop);
+        if (outcome.failure !== null) recorder.start({ ...outcome.progress, boot: null });
+        for (
+          const { endOffset, partition, storedCount } of load.partitions.filter((each) => !!each)
+        ) {
+          if (storedCount > 0) {
+            this.#counts[partition] = (this.#counts[partition] ?? 0) +
+              storedCount;
+          }
+          this.#lastOffset = endOffset - 1;
+        }
+        return outcome;
+      },
+    );
+  }
+
+  /**
+   * Searches for the unconfirmed batches. @throws {FailureError} unless it can continue exactly.
+   */
+  async #resumable(earlier: Progress, init: ProducerInit): Promise<LoadOptions["earlier"]> {
+    const topic = this.#topic;
+    const { flags: { resend } } = this.#options;
+    if (earlier.topicId !== init.topicId) {
+      throw refusal(
+        `The topic ${topic} was deleted and created again, or is in another cluster, so it lacks the first lines.`,
+      );
+    }
+    const flags = messageFlagsOf(this.#options);
+    if (earlier.flags !== flags && earlier.check.lastLine > earlier.line) {
+      throw refusal(
+        `The unfinished load has other flags, so its lines had other partitions: ${earlier.flags}.`,
+      );
+    }
+    if (earlier.boot !== null && earlier.boot !== currentBoot() && !resend) {
+      throw refusal(
+        "The host has restarted during the load, so its progress file may lack the last batches.",
+        RESEND,
+      );
+    }
+    const deps = { ...this.#options, isCompacted: init.isCompacted ?? true, topic };
+    const partitions = [];
+    for (const each of earlier.partitions) partitions.push(await searchBatches(each, deps));
+    const doubtful = partitions.filter((each) => mayDouble(each, Date.now()));
+    if (doubtful.length > 0 && !resend) {
+      const lines = counted(unconfirmedCountOf({ partitions: doubtful }), "line");
+      throw refusal(`The cluster can no longer tell whether it has stored ${lines}.`, RESEND);
+    }
+    // The user accepts duplicates, so a rejection of these batches is final.
+    const accepted = partitions.map((each) => resend ? { ...each, isAbsent: true } : each);
+    return { ...earlier, flags, input: this.#options.inputName, partitions: accepted };
+  }
+
+  /** Says where the load stopped, what is stored, and how to continue. */
+  #explain({ failure, progress }: Outcome): Error {
+    const { error, line } = failure!;
+    const { flags, recorder, rejects } = this.#options;
+    if (error instanceof ChangedInputError) return refusal(error.message);
+    if (error instanceof NotTextError) {
+      return new FailureError(
+        `Nothing was stored: ${error.message}. To store the exact bytes, pass --delimiter or --whole.`,
+      );
+    }
+    const unit = delimiterOf(flags) ? "record" : "line";
+    const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
+    const text = `Stopped at ${unit} ${line}: ${reason}`;
+    const advice = !recorder.isResumable
+      ? "It can't be resumed, because it has no progress file."
+      : flags.follow
+      ? `To store each of the other ${unit}s once, repeat the command.`
+      : `To store each of the other ${unit}s once, repeat the command on the same input with --resume`;
+    if (progress === null) {
+      return new FailureWithStepsError(text, ["This run has stored nothing.", advice], {
+        cause: error,
+      });
+    }
+    const unknownCount = unconfirmedCountOf(progress);
+    const state = rejects?.count ? `are stored, or saved in ${rejects.path}` : "are stored";
+    const isAhead = progress.partitions.some(({ doneLine }) => doneLine > progress.line);
+    const facts = [
+      progress.line > 0 &&
+      `${unit[0]!.toUpperCase()}${unit.slice(1)}s 1 to ${progress.line} ${state}.`,
+      isAhead && `Other partitions have stored later ${unit}s.`,
+      unknownCount > 0 && `The outcome of ${counted(unknownCount, unit)} is unknown.`,
+    ].filter((fact) => fact !== false);
+    if (facts.length === 0 && !flags.follow) recorder.remove();
+    const steps = facts.length === 0 ? ["Nothing was stored."] : [facts.join(" "), advice];
+    const cause = unknownCount > 0 ? new OutcomeUnknownError(reason) : error;
+    return new FailureWithStepsError(text, steps, { cause });
+  }
+
+  printResult(): void {
+    const { deps: { output }, isSingle, rejects } = this.#options;
+    const counts = this.#counts.flatMap((count, partition) => ({ partition, count }));
+    if (isSingle) {
+      return printOk(output, ` partition ${counts[0]!.partition}, offset ${this.#lastOffset}`);
+    }
+    const count = counts.reduce((sum, each) => sum + each.count, 0);
+    if (output.isJson) {
+      return printOk(output, "", {
+        count,
+        partitions: counts,
+        ...rejects && { rejected: rejects.count },
+      });
+    }
+    const list = counts.map(({ count, partition }) => `${partition}: ${count}`).join(", ");
+    const stored = counts.some(({ partition }) => partition > 0)
+      ? `${count} (partition ${list})`
+      : count;
+    const rejected = rejects?.count ? `, and ${rejects.count} rejected: see ${rejects.path}` : "";
+    printOk(output, ` ${stored}${rejected}`);
+  }
+}
+
+const RESEND = "To continue, and perhaps store some lines twice, add --resend.";
+
+function refusal(reason: string, ...steps: string[]): Error {
+  return new FailureWithStepsError(`Can't resume. ${reason}`, [
+    "This run has stored nothing.",
+    ...steps,
+    "To load all lines, also those that are stored, pass --restart instead.",
+  ]);
+}
+
+function unconfirmedCountOf(progress: Pick<Progress, "partitions"> | null): number {
+  const counts = progress?.partitions.flatMap(({ unconfirmed }) => unconfirmed?.counts ?? []) ?? [];
+  return counts.reduce((sum, count) => sum + count, 0);
+}
+
+/** Returns the target and the flags that determine a line's message and partition. */
+function messageFlagsOf({ flags, name }: PutOptions): string {
+  const { header, json, key, keyField, keySchema, repartition, timestampField } = flags;
+  const [delimiter, keySeparator] = [delimiterOf(flags), flags.keySeparator].map((bytes) =>
+    bytes?.toHex()
+  );
+  const keys = { key, keyField, keySeparator, keySchema };
+  const values = {
+    header,
+    timestampField,
+    tombstone: flags.tombstone,
+    valueSchema: flags.valueSchema,
+  };
+  return JSON.stringify({ name, delimiter, json, repartition, ...keys, ...values });
+}
+
+/** Returns the same input, and a function that returns its first bytes before it is read. */
+function peekable({ chunks, sizeBytes }: Input): { input: Input; peek: () => Promise<Uint8Array> } {
+  const source = chunks[Symbol.asyncIterator]();
+  let first: Uint8Array = new Uint8Array(0);
+  const peek = async () => {
+    while (first.length < START_BYTES) {
+      const { done, value } = await source.next();
+      if (done) break;
+      first = concatBytes([first, value]);
+    }
+    return first;
+  };
+  async function* all(): AsyncGenerator<Uint8Array> {
+    if (first.length > 0) yield first;
+    yield* { [Symbol.asyncIterator]: () => source };
+  }
+  return { input: { chunks: all(), sizeBytes }, peek };
 }
 
 /** The native checksum saves a fifth of a load's CPU time, but takes milliseconds to load. */
@@ -123,180 +417,4 @@ function retryOptionsOf(
     deps.warn(`Waiting for the cluster. To give up after a time, pass --timeout. ${message}`);
   };
   return { clock, timeoutMs: Infinity, onRetry };
-}
-
-/** @throws {UsageError | FailureError} if the load can't continue there. */
-function resumePointOf(text: string, topic: string): ResumePoint {
-  const point = decodeResumePoint(text);
-  const { overhang } = point;
-  if (overhang === null) return point;
-  if (overhang.topic !== topic) throw new UsageError(`This --resume is for ${overhang.topic}.`);
-  const unknownCount = unconfirmedCountOf(point);
-  if (unknownCount === 0 || Date.now() - overhang.timeMs < UNCONFIRMED_AGE_MS_MAX) return point;
-  const partitions = overhang.partitions.map(([partition, line]) => [partition, line] as const);
-  throw new FailureWithStepsError(
-    `After a day, the cluster can't tell whether it has stored ${counted(unknownCount, "line")}.`,
-    [
-      "To send them again, which may store them twice, repeat the command with:",
-      `  --resume ${encodeResumePoint({ ...point, overhang: { ...overhang, partitions } })}`,
-    ],
-  );
-}
-
-function unconfirmedCountOf({ overhang }: ResumePoint): number {
-  const counts = overhang?.partitions.flatMap(([, , batches]) => batches?.[3] ?? []) ?? [];
-  return counts.reduce((sum, count) => sum + count, 0);
-}
-
-type FeederOptions = PutOptions & { firstLine: number; http: WalrusClient["http"]; topic: string };
-
-/** Reads the input, and adds its messages to the load. */
-class Feeder {
-  readonly #load: Load;
-  readonly #options: FeederOptions;
-  readonly #lines: LineReader;
-  readonly #parse: ReturnType<typeof lineParserOf>;
-  /** The first line that the load hasn't taken. */
-  #nextLine = 1;
-
-  constructor(load: Load, options: FeederOptions) {
-    const { delimiter, json, null: isNulDelimited } = options.flags;
-    this.#load = load;
-    this.#options = options;
-    this.#parse = lineParserOf(options.flags);
-    this.#lines = new LineReader({
-      delimiter: isNulDelimited ? Uint8Array.of(0) : delimiter,
-      lengthBytesMax: json ? JSON_LINE_BYTES_MAX : MAX_FRAME_BYTES_DEFAULT,
-    });
-  }
-
-  /** Returns why it stopped before the end of the input, or `null`. */
-  async feed(onProgress: (bytes: number) => void, interrupted: Error): Promise<LoadFailure | null> {
-    const { firstLine, input, isSingle, signal } = this.#options;
-    const stops = [signal, this.#load.failed.signal];
-    const chunks = input.chunks[Symbol.asyncIterator]();
-    const parts: Uint8Array[] = [];
-    try {
-      for (let readBytes = 0;; onProgress(readBytes)) {
-        // The next input could take hours.
-        const reading = chunks.next();
-        await untilAborted(stops, reading);
-        if (stops.some(({ aborted }) => aborted)) throw interrupted;
-        const { done, value: chunk } = await reading;
-        if (done) break;
-        readBytes += chunk.length;
-        if (!isSingle) {
-          this.#lines.push(chunk);
-          await this.#addLines();
-        } else if (readBytes <= MAX_FRAME_BYTES_DEFAULT) parts.push(chunk.slice());
-        else {
-          throw new FailureError(
-            `The message exceeds ${MAX_FRAME_BYTES_DEFAULT} bytes: omit --whole to send each line as a message.`,
-          );
-        }
-      }
-      if (isSingle) await this.#add([[1, this.#parse(concatBytes(parts))!]]);
-      if (this.#lines.restBytes > 0 && this.#lines.number > 0 && input.sizeBytes === Infinity) {
-        await pause(SIGNAL_DELAY_MS, signal);
-        if (signal.aborted) throw interrupted;
-      }
-      this.#lines.finish();
-      await this.#addLines();
-    } catch (error) {
-      chunks.return?.().catch(() => {});
-      return { line: this.#nextLine, error: error as Error };
-    }
-    if (isSingle || this.#nextLine >= firstLine) return null;
-    const lines = counted(this.#lines.number, "line");
-    throw new FailureError(`The input ends after ${lines}, before the line of --resume.`);
-  }
-
-  /** Adds the complete lines that have been read. */
-  async #addLines(): Promise<void> {
-    const { firstLine, flags: { keySchema, valueSchema } } = this.#options;
-    const lines = this.#lines;
-    const load = this.#load;
-    await load.begin();
-    if (load.failed.signal.aborted) throw load.failed.signal.reason;
-    const toEncode: [number, LineMessage][] | null = keySchema || valueSchema ? [] : null;
-    try {
-      while (lines.next()) {
-        const { bytes, end, number, start } = lines;
-        const message = number < firstLine ? null : this.#parse(bytes.subarray(start, end));
-        if (message !== null) {
-          if (toEncode === null) load.add(number, message);
-          else toEncode.push([number, message]);
-        }
-        this.#nextLine = number + 1;
-      }
-    } finally {
-      // An error of these lines takes precedence over that of a later one.
-      if (toEncode !== null) await this.#add(toEncode);
-    }
-    await load.end();
-  }
-
-  /** Adds messages with their line numbers, and encodes them if the flags name a schema. */
-  async #add(numbered: readonly [number, LineMessage][]): Promise<void> {
-    const { flags, http, topic } = this.#options;
-    const messages = numbered.map(([, message]) => message);
-    const hasSchema = flags.keySchema || flags.valueSchema;
-    let index = 0;
-    try {
-      for await (
-        const each of hasSchema ? encodeAll(messages, { flags, send: http, topic }) : messages
-      ) {
-        this.#load.add(numbered[index]![0], each);
-        index++;
-      }
-    } catch (error) {
-      this.#nextLine = numbered[index]![0];
-      throw error;
-    }
-  }
-}
-
-/** Says where the load stopped, what is stored, and how to continue. */
-function explain(
-  { error, line, resume }: LoadFailure & { resume: ResumePoint },
-  { delimiter, null: isNulDelimited }: PutFlags,
-): FailureError {
-  if (error instanceof NotTextError) {
-    return new FailureError(
-      `Nothing was stored: ${error.message}. To store the exact bytes, pass --delimiter or --whole.`,
-    );
-  }
-  const unit = delimiter || isNulDelimited ? "record" : "line";
-  const laterCount = resume.overhang?.storedCount ?? 0;
-  const unknownCount = unconfirmedCountOf(resume);
-  const facts = [
-    resume.line === 0
-      ? ""
-      : `${unit[0]!.toUpperCase()}${unit.slice(1)}s 1 to ${resume.line} are stored.`,
-    laterCount > 0 ? `Other partitions have stored ${counted(laterCount, `later ${unit}`)}.` : "",
-    unknownCount > 0 ? `The outcome of ${counted(unknownCount, unit)} is unknown.` : "",
-  ].filter((fact) => fact !== "");
-  const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
-  const steps = facts.length === 0 ? ["Nothing was stored."] : [
-    facts.join(" "),
-    `To store each of the other ${unit}s once, repeat the command on the same input with:`,
-    `  --resume ${encodeResumePoint(resume)}`,
-  ];
-  const cause = unknownCount > 0 ? new OutcomeUnknownError(reason) : error;
-  return new FailureWithStepsError(`Stopped at ${unit} ${line}: ${reason}`, steps, { cause });
-}
-
-function printResult({ partitions }: Load, { deps: { output }, isSingle }: PutOptions): void {
-  const used = partitions.flatMap((each) => each?.storedCount ? each : []);
-  if (isSingle) {
-    return printOk(output, ` partition ${used[0]!.partition}, offset ${used[0]!.lastOffset}`);
-  }
-  const count = used.reduce((sum, { storedCount }) => sum + storedCount, 0);
-  const counts = used.map(({ partition, storedCount }) => ({ partition, count: storedCount }));
-  if (output.isJson) return printOk(output, "", { count, partitions: counts });
-  const list = counts.map(({ count, partition }) => `${partition}: ${count}`).join(", ");
-  printOk(
-    output,
-    used.some(({ partition }) => partition > 0) ? ` ${count} (partition ${list})` : ` ${count}`,
-  );
 }

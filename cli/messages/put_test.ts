@@ -3,14 +3,12 @@ import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import type { WalrusClient } from "../../client/mod.ts";
 import { withCli } from "../../tests/helpers/cli_run.ts";
-import { decodeResumePoint, encodeResumePoint } from "./resume_point.ts";
 
 const all = (client: WalrusClient, topic: string) =>
   Array.fromAsync(client.tail(topic, { follow: false }));
 const pairs = async (client: WalrusClient, topic: string) =>
   (await all(client, topic)).map((each) => [each.keyText(), each.text()]);
 const jsonLines = (rows: unknown[]) => rows.map((row) => `${JSON.stringify(row)}\n`).join("");
-const adviceOf = (error: string) => /--resume \S+/.exec(error)![0];
 
 Deno.test("Any messages are equal after tail --json and put --json", () =>
   withCli(async ({ cli, client }) => {
@@ -73,8 +71,8 @@ Deno.test("put --json stops at what it doesn't understand, and names the line, f
     ];
     for (const [line, expected] of cases) {
       const input = Buffer.from(`{"text":"ok"}\n\n${line}\n{"text":"late"}\n`, "latin1");
-      const { code, error, out } = await cli("put t --json", input);
-      assert.deepEqual([code, out, adviceOf(error)], [1, "", "--resume 2"], line);
+      const { code, error, out } = await cli("put t --json --restart", input);
+      assert.deepEqual([code, out, error.includes("Lines 1 to 2 are stored")], [1, "", true], line);
       assert.match(error, /Stopped at line 3: /);
       assert.match(error, expected);
     }
@@ -127,8 +125,6 @@ Deno.test("put refuses input that it can't store exactly, and stores nothing", (
       ["put t -f other", "a", /Expected one file/],
       ["put t -K :", "a", /key separator ":" is missing/],
       ["put t --key-field id", '{"id":{}}', /"id" has the value \{\}/],
-      ["put t --resume 3", "a\n", /The input ends after 1 line/],
-      ["put t --resume 3.abc", "a\n", /Invalid --resume/],
       ["put t x -k M\ufffdller", undefined, /not valid UTF-8/],
       ["put t M\ufffdller", undefined, /not valid UTF-8/],
     ];
@@ -138,75 +134,6 @@ Deno.test("put refuses input that it can't store exactly, and stores nothing", (
       assert.match(error, expected);
     }
     assert.deepEqual(await all(client, "t"), []);
-  }));
-
-for (const partitions of [1, 4]) {
-  Deno.test(`After a rejected line, --resume stores each line once, in order (${partitions} partitions)`, () =>
-    withCli(async ({ cli, client }) => {
-      await client.createTopic("t", { partitions });
-      const rows = Array.from({ length: 30_000 }, (_, i) => ({ key: `k${i % 7}`, text: `${i}` }));
-      const broken = rows.with(
-        9999,
-        Object.assign({ timestamp_ms: 99_999_999_999_999 }, rows[9999]),
-      );
-      const failed = await cli("put t --json", jsonLines(broken));
-      assert.equal(failed.code, 1);
-      assert.match(failed.error, /Stopped at line 10000: timestamp/);
-      const later = (await pairs(client, "t")).filter(([, text]) => Number(text) >= 9999);
-      assert.deepEqual(later.filter(([key]) => key === rows[9999]!.key), []);
-      assert.equal(later.length > 0, partitions > 1);
-      const resume = `put t --json ${adviceOf(failed.error)}`;
-      if (partitions > 1) {
-        const shifted = await cli(resume, jsonLines(rows.toSpliced(9999, 1)));
-        assert.match(shifted.error, /the input or the flags differ/);
-        assert.equal(adviceOf(shifted.error), adviceOf(failed.error));
-      }
-      // One run corrects the line, and the other makes it blank.
-      const lines = jsonLines(rows).split("\n");
-      if (partitions > 1) rows.splice(9999, 1);
-      const input = (partitions > 1 ? lines.with(9999, "") : lines).join("\n");
-      assert.equal((await cli(resume, input)).code, 0);
-      const stored = Object.groupBy(await pairs(client, "t"), ([key]) => key!);
-      assert.deepEqual(
-        stored,
-        Object.groupBy(rows.map(({ key, text }) => [key, text]), ([key]) => key!),
-      );
-    }));
-}
-
-Deno.test("put refuses to repeat unconfirmed batches that the nodes may have forgotten", () =>
-  withCli(async ({ cli, client }) => {
-    await client.createTopic("t");
-    const partitions = [[0, 0, ["7", 0, 0, [1]]]] as const;
-    const overhang = {
-      topic: "t",
-      topicId: (await client.offsets("t"))[0]!.topicId,
-      seed: 0,
-      partitionCount: 1,
-      lastLine: 1,
-      checksum: 0,
-      storedCount: 0,
-    };
-    const old = encodeResumePoint({ line: 0, overhang: { ...overhang, partitions, timeMs: 0 } });
-    const { error } = await cli(`put t --resume ${old}`, "\n");
-    assert.match(error, /may store them twice/);
-    assert.deepEqual(decodeResumePoint(adviceOf(error).split(" ")[1]!).overhang?.partitions, [[
-      0,
-      0,
-    ]]);
-    assert.equal((await cli(`put t ${adviceOf(error)}`, "\n")).out, "OK 1\n");
-  }));
-
-Deno.test("put refuses to resume into a topic that was re-created", () =>
-  withCli(async ({ cli, client }) => {
-    await client.createTopic("t", { partitions: 2 });
-    const rows = [{ partition: 0, text: "a", timestamp_ms: 1e14 }, { partition: 1, text: "b" }];
-    const { error } = await cli("put t --json", jsonLines(rows));
-    await client.deleteTopic("t");
-    await client.createTopic("t", { partitions: 2 });
-    const resumed = await cli(`put t --json ${adviceOf(error)}`, jsonLines(rows));
-    assert.match(resumed.error, /deleted and created again/);
-    assert.deepEqual(await pairs(client, "t"), []);
   }));
 
 Deno.test("put --json refuses a repeated field, and tail fails if it can't test a message", () =>

@@ -11,6 +11,7 @@ import { OffsetOutOfRangeError } from "../../client/errors.ts";
 import { LoopErrors } from "../../client/loop_errors.ts";
 import type { TailOptions, WalrusClient } from "../../client/mod.ts";
 import { messageOfJson } from "../../client/received_message.ts";
+import { settledOffsets, untilOf } from "../../client/settled_offsets.ts";
 import { startOffsetsOf } from "../../client/start_offsets.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import type { MessagePage } from "../../server/protocols/http/api.ts";
@@ -50,7 +51,12 @@ export async function* search(
   const retry = <T>(send: () => Promise<T>) =>
     errors.retry(send, { signal, timeoutMs: follow ? Infinity : timeoutMs });
   const list = () =>
-    retry(async () => (await consumer.offsets(name, undefined)).map(requireLastStableOffset));
+    retry(async () => {
+      const listing = follow
+        ? consumer.offsets(name, undefined)
+        : settledOffsets(name, { clock, consumer, signal, timeoutMs, until });
+      return (await listing).map(requireLastStableOffset);
+    });
   try {
     let listed = await list();
     const { topicId } = listed[0]!;
@@ -62,12 +68,9 @@ export async function* search(
     }
     while (true) {
       for (const { lastStableOffset, partition } of listed) {
-        const end = Math.min(
-          lastStableOffset,
-          typeof until === "number" ? until : until[partition] ?? 0,
-        );
+        const end = Math.min(lastStableOffset, untilOf(until, partition));
         for (let offset = offsets.get(partition) ?? 0; offset < end;) {
-          const query = `${filter}&after=${partition}:${offset}@${topicId}`;
+          const query = `${filter}&after=${partition}:${offset}@${topicId}&endOffset=${end}`;
           const request = `GET /v1/topics/${topic}/messages${query}` as const;
           const page = await retry(() => client.http<MessagePage>(request, undefined, { signal }));
           reportGaps(page, { ...options, end });

@@ -7,10 +7,11 @@
 import { INTERNALS } from "../../client/internals.ts";
 import type { OffsetRange, TailOptions, WalrusClient } from "../../client/mod.ts";
 import { MessageCursor } from "../../client/record_batch.ts";
+import { settledOffsets } from "../../client/settled_offsets.ts";
 import { ranges } from "../../client/tail.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import { printableText } from "../../world/mod.ts";
-import { EXIT, FailureError, type Output } from "../common/mod.ts";
+import { EXIT, FailureError, type Output, TIME_FORMS, UsageError } from "../common/mod.ts";
 import type { ShellDeps } from "../shell/parts.ts";
 import type { TailFlags } from "../shell/tail.ts";
 import type { PrintedMessage } from "./json_lines.ts";
@@ -18,6 +19,9 @@ import { MessagePrinter } from "./printer.ts";
 import { decodeAll, isDecoding } from "./schemas.ts";
 import { filterQueryOf, search } from "./search.ts";
 import { endsOfRange, offsetsAt, type TimeRange } from "./time_offsets.ts";
+
+/** The lowest number that can be a date without dashes. */
+const TIME_LIKE_MIN = 19_700_101;
 
 /** The arguments of a command that prints messages. */
 export interface ReadOptions<Flags> {
@@ -41,6 +45,18 @@ export async function tail(client: WalrusClient, options: ReadOptions<TailFlags>
   if (output.isTerminal && from === "latest" && follow && group === undefined) {
     const start = flags.count ? `-${flags.count}` : "earliest";
     sink.report(`Waiting for new messages. For older ones, add --from ${start}`);
+  }
+  const { tailDeps } = client[INTERNALS];
+  // A lookup by time sees only the stable messages.
+  if (!follow && (from instanceof Date || until instanceof Date)) {
+    await settledOffsets(name, { ...tailDeps, signal });
+  }
+  if (typeof until === "number") await requireOffset(client, { name, until });
+  if (flags.json && !countOnly) {
+    const listed = await tailDeps.consumer.offsets(splitPartition(name)!.topic, undefined).catch(
+      () => null,
+    );
+    sink.printer.partitionCount = listed?.length;
   }
   const range = {
     from: from instanceof Date ? await offsetsAt(client, { name, time: from }) : from,
@@ -84,6 +100,22 @@ export async function tail(client: WalrusClient, options: ReadOptions<TailFlags>
   if (sink.count > 0 || countOnly || signal.aborted) return EXIT.ok;
   sink.report("EMPTY");
   return EXIT.empty;
+}
+
+/** @throws {UsageError} if the number is probably a timestamp or a date. */
+async function requireOffset(
+  client: WalrusClient,
+  { name, until }: { name: string; until: number },
+): Promise<void> {
+  if (until < TIME_LIKE_MIN) return;
+  const endOffset = (await client.offsets(name)).reduce(
+    (end, each) => Math.max(end, each.lastStableOffset),
+    0,
+  );
+  if (until <= 2 * endOffset) return;
+  throw new UsageError(
+    `--until ${until} is an offset, but ${name} ends at ${endOffset}. Write a time as ${TIME_FORMS}.`,
+  );
 }
 
 /** Prints the record batches of the topic. A group commits a range when it has been written. */

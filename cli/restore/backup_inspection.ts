@@ -128,6 +128,7 @@ export function dumpBackup(
   const { output } = deps;
   return withPlan({ ...flags, topic }, deps, async (plan) => {
     const printer = new RecordPrinter(output, flags);
+    printer.partitionCount = plan.partitions.length;
     const partitions = plan.partitions.filter(({ info }) => name === topic || info.index === index);
     const totalBytes = partitions.reduce((sum, each) => sum + bytesOf(each), 0);
     const holes = await withProgress(

@@ -7,7 +7,7 @@
 import { statePath } from "../common/mod.ts";
 
 /** Maximum number of lines in the file. */
-const HISTORY_LINES_MAX = 1000;
+export const HISTORY_LINES_MAX = 1000;
 /** The file is readable only by its owner, because it may contain private messages. */
 const FILE_MODE = 0o600;
 

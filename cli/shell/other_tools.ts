@@ -38,6 +38,7 @@ const PHRASES: ReadonlyMap<string, string> = new Map([
   ["cluster health", "check"],
   ["consume", READ],
   ["del", "topics delete <topic>"],
+  ["dump", "tail <topic> --no-follow --json"],
   ["groups next", `${READ_IN_GROUP} -n 1`],
   ["info", "nodes"],
   ["keys", "topics"],

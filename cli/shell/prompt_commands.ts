@@ -14,6 +14,14 @@ import { splitWords } from "./words.ts";
 import { unknownCommandError } from "./unknown_command.ts";
 import { shellCommands } from "./shell_commands.ts";
 
+/** The sections of `help`. `Administration` has the commands that no other one names. */
+const HELP_GROUPS: Readonly<Record<string, readonly string[]>> = {
+  "": ["register", "put", "get", "state", "metrics"],
+  "Messages and their readers": ["tail", "lookup", "topics", "groups", "queues", "transactions"],
+  "Administration": [],
+  "This shell": ["ping", "auth", "whoami", "help", "exit", "quit"],
+};
+
 /** The arguments of `auth`. Without a user, the password is the cluster password. */
 export interface Login {
   user?: string;
@@ -114,12 +122,20 @@ export function requireCommand(
 function listOf(commands: readonly Command[], { paint }: Output): string {
   const rows = commands.map((command) => {
     const words = command.registeredArguments.map(formatArgument);
-    return { usage: [command.name(), ...words].join(" "), summary: command.description() };
+    const name = command.name();
+    return { name, usage: [name, ...words].join(" "), summary: command.description() };
   });
   const width = Math.max(...rows.map(({ usage }) => usage.length));
-  const lines = rows.map(({ usage, summary }) =>
-    `${paint("bold", usage.padEnd(width))}  ${summary}\n`
-  );
-  const listing = lines.join("");
-  return `${listing}For a command's flags and examples, type help <command>, for example: help put\n`;
+  const grouped = Object.values(HELP_GROUPS).flat();
+  const groups = Object.entries(HELP_GROUPS).map(([title, names]) => {
+    const own = title === "Administration"
+      ? rows.filter(({ name }) => !grouped.includes(name))
+      : names.flatMap((name) => rows.filter((row) => row.name === name));
+    const lines = own.map(({ usage, summary }) =>
+      `  ${paint("bold", usage.padEnd(width))}  ${summary}\n`
+    );
+    return `${title === "" ? "" : `\n${title}:\n`}${lines.join("")}`;
+  });
+  const listing = groups.join("");
+  return `${listing}\nFor a command's flags and examples, type help <command>, for example: help put\n`;
 }

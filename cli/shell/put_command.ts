@@ -4,7 +4,9 @@
  * @module
  */
 
+import { dirname, resolve } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { JSON_PATH_FORMS, parseJsonPath } from "../../world/json_path.ts";
 import { type Input, openFile } from "../common/input_file.ts";
 import { UsageError } from "../common/mod.ts";
 import { partitionOrTopic, shellCommand, type ShellDeps } from "./parts.ts";
@@ -25,7 +27,14 @@ export interface PutFlags {
   tombstone?: boolean;
   repartition?: boolean;
   compression?: "gzip" | "zstd";
-  resume?: string;
+  keepPartitions?: boolean;
+  timestampField?: string;
+  follow?: boolean;
+  rejects?: string;
+  resume?: boolean;
+  resend?: boolean;
+  restart?: boolean;
+  progress?: string;
   keySchema?: string;
   valueSchema?: string;
 }
@@ -36,7 +45,20 @@ const STANDARD_INPUT = "-";
 const REPLACEMENT_CHARACTER = "\ufffd";
 const BYTE_ESCAPES: Readonly<Record<string, number>> = { n: 10, r: 13, t: 9, "0": 0, "\\": 92 };
 /** The flags that describe the lines of an input. */
-const LINE_FLAGS = ["null", "delimiter", "json", "keySeparator", "keyField", "resume"] as const;
+const LINE_FLAGS = [
+  "null",
+  "delimiter",
+  "json",
+  "keySeparator",
+  "keyField",
+  "timestampField",
+  "follow",
+  "rejects",
+  "resume",
+  "resend",
+  "restart",
+  "progress",
+] as const;
 
 /** Creates the `put` command. */
 export function putCommand(deps: ShellDeps): Command {
@@ -47,7 +69,7 @@ export function putCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "put",
     summary: "Append a message, or many from a file.",
-    note: "If a load stops early, it prints the --resume that stores the rest once.\n" +
+    note: "If a load stops early, even by a kill, --resume stores the rest once.\n" +
       (isInteractive
         ? "Flags come before the message, which is stored as typed, without outer quotes."
         : "Retries end after --timeout. Without that flag, standard input waits for a node.\n" +
@@ -70,7 +92,16 @@ export function putCommand(deps: ShellDeps): Command {
         .argParser(escapedBytes),
     )
     .addOption(
-      option("--key-field <path>", "take the key from this JSON field", "json", "keySeparator"),
+      option("--key-field <path>", "take the key from this JSON field", "json", "keySeparator")
+        .argParser(jsonPath),
+    )
+    .addOption(
+      option(
+        "--timestamp-field <path>",
+        "take the time from this JSON field",
+        "json",
+        "keySeparator",
+      ).argParser(jsonPath),
     )
     .addOption(
       option("--delimiter <text>", "split at these bytes, such as '\\n' or '\\x1e'", "json")
@@ -79,15 +110,41 @@ export function putCommand(deps: ShellDeps): Command {
     .addOption(option("-0, --null", "split at NUL bytes", "json", "delimiter"))
     .option("--json", "input is JSON lines, as from tail --json")
     .option("--repartition", "with --json: ignore the partition of each line")
+    .addOption(
+      option("--keep-partitions", "with --json: allow another partition count", "repartition"),
+    )
     .addOption(option("--whole", "append the whole file as one message", ...LINE_FLAGS))
-    .option("--resume <point>", "skip this many lines, or continue a load")
+    .option("--rejects <path>", "save the lines that can't be stored there, and go on")
+    .option("-F, --follow", "ship a log file, also across rotations and restarts")
+    .option("--resume", "continue an unfinished load")
+    .option("--resend", "continue it even if that may store lines twice")
+    .addOption(
+      option("--restart", "load all lines, although a load is unfinished", "resume", "resend"),
+    )
+    .option("--progress <path>", "keep the load's progress in this file")
     .action(async (name: string, words: string[], flags: PutFlags) => {
       const path = pathOf(words, flags, deps);
       const isSingle = path === null || flags.whole === true;
-      const input = path === null ? inputOf(exactText(words.join(" "))) : await open(path, deps);
+      const input = path === null
+        ? inputOf(exactText(words.join(" ")))
+        : await open(path, { deps, flags });
+      if (
+        path === null && words.length === 1 && /\w\.\w+$/.test(words[0]!) && await exists(words[0]!)
+      ) {
+        deps.warn(`The message is the text ${words[0]}. For the lines of that file, pass --file.`);
+      }
+      const isStream = input.sizeBytes === Infinity;
+      const inputName = flags.follow
+        ? resolve(path!)
+        : path === null || isStream
+        ? STANDARD_INPUT
+        : await Deno.realPath(path);
       const { put } = await import("../messages/put.ts");
-      await deps.withClient((client) =>
-        deps.interruptible((signal) => put(client, { name, input, isSingle, flags, deps, signal }))
+      const options = { name, input, inputName, isSingle, flags, deps };
+      const connectUntilMs = isStream && !deps.hasTimeout() ? Infinity : 0;
+      await deps.withClient(
+        (client) => deps.interruptible((signal) => put(client, { ...options, signal })),
+        { connectUntilMs },
       );
     });
 }
@@ -98,10 +155,22 @@ export function putCommand(deps: ShellDeps): Command {
  */
 function pathOf(words: readonly string[], flags: PutFlags, deps: ShellDeps): string | null {
   const hasStdin = deps.standardInput !== null;
+  if (flags.resume && /^\d+(\.[\w-]+)?$/.test(words.at(-1) ?? "")) {
+    throw new UsageError(
+      "--resume takes no value. To skip the first N lines, pipe the input through tail -n +N+1.",
+    );
+  }
+  if (flags.follow && (flags.file ?? STANDARD_INPUT) === STANDARD_INPUT) {
+    throw new UsageError("--follow requires --file <path>.");
+  }
   if (words.length > 0 && flags.file !== undefined) {
     throw new UsageError("Specify either a message or --file <path>, not both.");
   }
-  if (flags.repartition && !flags.json) throw new UsageError("--repartition requires --json.");
+  if ((flags.repartition || flags.keepPartitions) && !flags.json) {
+    throw new UsageError(
+      `--${flags.repartition ? "repartition" : "keep-partitions"} requires --json.`,
+    );
+  }
   if (flags.file !== undefined) return flags.file;
   if (hasStdin && words.length === 1 && words[0] === STANDARD_INPUT) return STANDARD_INPUT;
   if (words.length === 0 && !flags.tombstone) {
@@ -124,8 +193,21 @@ function inputOf(text: string): Input {
   return { chunks: ReadableStream.from([bytes]), sizeBytes: bytes.length };
 }
 
-async function open(path: string, { standardInput }: ShellDeps): Promise<Input> {
-  if (path !== STANDARD_INPUT) return await openFile(path);
+function exists(path: string): Promise<boolean> {
+  return Deno.stat(path).then(() => true, () => false);
+}
+
+async function open(
+  path: string,
+  { deps: { standardInput }, flags }: { deps: ShellDeps; flags: PutFlags },
+): Promise<Input> {
+  // A rotation may have removed a followed file for a moment, so only its directory must exist.
+  if (flags.follow && await exists(dirname(path)) && !await exists(path)) {
+    return { ...inputOf(""), sizeBytes: Infinity };
+  }
+  if (path !== STANDARD_INPUT) {
+    return { ...await openFile(path), ...flags.follow && { sizeBytes: Infinity } };
+  }
   if (standardInput !== null) return { chunks: standardInput(), sizeBytes: Infinity };
   throw new UsageError(
     "The interactive shell can't read messages from standard input: use --file <path>.",
@@ -140,6 +222,11 @@ export function exactText(text: string): string {
     `${excerpt} is not valid UTF-8, so it can't be passed as an argument. ` +
       "Save a value to a file and use --file <path> with --whole, or use Base64 with --json.",
   );
+}
+
+function jsonPath(text: string): string {
+  if (parseJsonPath(text) !== null) return text;
+  throw new InvalidArgumentError(`Expected ${JSON_PATH_FORMS}.`);
 }
 
 function onlyFile(path: string, previous?: string): string {

@@ -11,6 +11,7 @@ import type { WalrusClient } from "../../client/mod.ts";
 import { isTopicName } from "../../wire/mod.ts";
 import type { TopicPage } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
+import { counted } from "../../world/units.ts";
 import {
   describeError,
   EXIT,
@@ -24,7 +25,7 @@ import {
   YES_OR_NO,
 } from "../common/mod.ts";
 import { complete, pathsFrom } from "./completion.ts";
-import { historyPath, loadHistory, saveHistory } from "./history.ts";
+import { HISTORY_LINES_MAX, historyPath, loadHistory, saveHistory } from "./history.ts";
 import { listOf } from "./lists.ts";
 import type { Interruptible, ShellDeps } from "./parts.ts";
 import {
@@ -69,6 +70,7 @@ export async function runRepl(options: ReplOptions): Promise<number> {
     prompt: output.paint("bold", "walrus> "),
     completer: (line: string) => session.complete(line),
     history,
+    historySize: HISTORY_LINES_MAX,
     removeHistoryDuplicates: true,
   });
   editor.on("history", (lines: string[]) => {
@@ -77,9 +79,11 @@ export async function runRepl(options: ReplOptions): Promise<number> {
     if (path !== null) saveHistory(path, lines);
   });
   editor.on("SIGINT", () => {
-    if (session.interrupt()) return;
-    output.out(editor.line === "" ? "\n(type exit or press Ctrl-D to quit)\n" : "^C\n");
+    const wasBusy = session.discardLines();
     editor.write(null, { ctrl: true, name: "e" });
+    if (wasBusy) editor.write(null, { ctrl: true, name: "u" });
+    if (session.interrupt() || wasBusy) return;
+    output.out(editor.line === "" ? "\n(type exit or press Ctrl-D to quit)\n" : "^C\n");
     editor.write(null, { ctrl: true, name: "u" });
     editor.prompt();
   });
@@ -115,6 +119,9 @@ class ReplSession {
   readonly #topics = new Set<string>();
   #editor: readline.Interface | null = null;
   #nodes: number[] = [];
+  /** The lines that have arrived while a command was running. */
+  readonly #lines: string[] = [];
+  #isBusy = false;
   /** Aborts the running command on Ctrl-C. `null` if no interruptible command is running. */
   #currentCommand: AbortController | null = null;
 
@@ -166,6 +173,13 @@ class ReplSession {
     return complete(line, this.#commands(), names);
   }
 
+  /** Discards the lines that wait, such as the rest of a paste. Returns whether a command runs. */
+  discardLines(): boolean {
+    const count = this.#lines.splice(0).length;
+    if (count > 0) this.#deps.warn(`Discarded ${counted(count, "line")}.`);
+    return this.#isBusy;
+  }
+
   /** Aborts the running command. Returns whether there was one. */
   interrupt(): boolean {
     this.#currentCommand?.abort();
@@ -178,9 +192,10 @@ class ReplSession {
     let isClosed = false;
     editor.on("close", () => isClosed = true);
     editor.prompt();
-    // Lines that arrive while a command is running are queued in order.
-    for await (const line of linesOf(editor)) {
+    for await (const line of linesOf(editor, this.#lines)) {
+      this.#isBusy = true;
       await this.#handleLine(line);
+      this.#isBusy = false;
       if (this.hasExited) return;
       if (!isClosed) editor.prompt();
     }
@@ -201,7 +216,7 @@ class ReplSession {
 
   async #handleLine(line: string): Promise<void> {
     try {
-      if (line.trim() === "") return;
+      if (/^\s*(#|$)/.test(line)) return;
       this.#output.isJson = false;
       const { text: name, end } = requireWord(line, line.search(/\S/));
       const words = line.slice(end).trim().split(/\s+/, 1);
@@ -298,8 +313,7 @@ class ReplSession {
  * Yields the input lines. The `readline` iterator would lose lines that arrive together with the
  * end of input.
  */
-async function* linesOf(editor: readline.Interface): AsyncGenerator<string> {
-  const lines: string[] = [];
+async function* linesOf(editor: readline.Interface, lines: string[]): AsyncGenerator<string> {
   let isClosed = false;
   let wake = () => {};
   editor.on("line", (line: string) => {

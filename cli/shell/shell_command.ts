@@ -7,7 +7,7 @@
 import type { Command } from "commander";
 import { ConnectError, ForbiddenError } from "../../client/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import { type Address, printableText } from "../../world/mod.ts";
+import { type Address, errorMessage, printableText } from "../../world/mod.ts";
 import {
   type Access,
   type AccessFlags,
@@ -80,7 +80,11 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
     return cached;
   };
   const withClient: ShellDeps["withClient"] = async (action, { connectUntilMs } = NO_RETRY) => {
-    const client = await connect(shell.opts<ShellFlags>(), { access, connectUntilMs });
+    const client = await connect(shell.opts<ShellFlags>(), {
+      access,
+      connectUntilMs,
+      warn: deps.warn,
+    });
     try {
       onExitCode(await withTopicHint(client, () => action(client)) ?? EXIT.ok);
     } finally {
@@ -135,11 +139,16 @@ export function makeShellCommand(output: Output, onExitCode: (code: number) => v
  */
 async function connect(
   { addr, dataDir, timeout, wait }: ShellFlags,
-  { access, connectUntilMs }: { access: () => Access; connectUntilMs: number },
+  { access, connectUntilMs, warn = () => {} }: {
+    access: () => Access;
+    connectUntilMs: number;
+    warn?: ShellDeps["warn"];
+  },
 ): Promise<WalrusClient> {
   const { WalrusClient } = await import("../../client/mod.ts");
   const readyUntilMs = performance.now() + wait;
   const endMs = Math.max(readyUntilMs, connectUntilMs);
+  let hasWarned = false;
   // Rotate the addresses on each pass, because the first node to respond may not be the first to
   // become ready.
   for (
@@ -164,6 +173,10 @@ async function connect(
       const isStarting = error instanceof ConnectError ||
         (dataDir !== undefined && error instanceof FailureError);
       if (!isStarting || performance.now() >= endMs) throw error;
+      if (endMs === Infinity && !hasWarned) {
+        warn(`Waiting for a node. To give up after a time, pass --timeout. ${errorMessage(error)}`);
+      }
+      hasWarned = true;
     }
     await new Promise((resolve) => setTimeout(resolve, CONNECT_POLL_MS));
   }

@@ -5,7 +5,7 @@
  */
 
 import { ExactNumber } from "../../world/exact_json.ts";
-import { valuesAt } from "../../world/json_path.ts";
+import { parseJsonPath, valuesAt } from "../../world/json_path.ts";
 import type { Message } from "../api/mod.ts";
 import { decode, type Format, shown } from "./decoding.ts";
 import { objectOf } from "./values.ts";
@@ -36,7 +36,7 @@ export function cellsOf(message: Message, columns: readonly string[]): string[] 
       ? message.headers.filter(({ name }) => HEADER_PREFIX + name === column).map(({ value }) =>
         decode(value ?? "").text
       )
-      : valuesAt(json, column.split("."));
+      : valuesAt(json, parseJsonPath(column) ?? [column]);
     return values.map((value) => typeof value === "string" ? value : JSON.stringify(value)).join(
       ", ",
     );
@@ -48,7 +48,7 @@ export function cellsOf(message: Message, columns: readonly string[]): string[] 
  * operator.
  */
 export function isPathName(name: string): boolean {
-  return /^[^=!<>]+$/.test(name);
+  return /^[^=!<>]+$/.test(name) && parseJsonPath(`${name}.0`)?.join(".") === `${name}.0`;
 }
 
 /** Collects the field paths and header names of the latest messages. */

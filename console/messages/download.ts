@@ -8,7 +8,14 @@ import { writeXlsxStream } from "hucre/xlsx";
 import { writeJsonLine } from "../../client/json_line_writer.ts";
 import { messageOfJson } from "../../client/received_message.ts";
 import { OutputBuffer } from "../../world/output_buffer.ts";
-import { apiPath, type Bytes, type Message, type MessagePage, request } from "../api/mod.ts";
+import {
+  apiPath,
+  type Bytes,
+  type Message,
+  type MessagePage,
+  request,
+  type TopicOffsets,
+} from "../api/mod.ts";
 import { count } from "../ui/format.ts";
 import { cellsOf, type Display } from "./columns.ts";
 import { decode, type Format, shown } from "./decoding.ts";
@@ -21,12 +28,13 @@ const SAVE_MS = 60_000;
 const CELL_CHARACTERS_MAX = 32_767;
 /** Without it, Excel reads a CSV file in the system's legacy encoding. */
 const BYTE_ORDER_MARK = "\ufeff";
+const TRANSACTION_WAIT = { ms: 10_000, pollMs: 250 } as const;
 const STRICT_DECODER = new TextDecoder("utf-8", { fatal: true });
 
 /** Encodes pages of messages, and passes each part of the file to `append`. */
 type Writer = (
   pages: AsyncIterable<readonly Message[]>,
-  options: { display: Display; append: (parts: BlobPart[]) => void },
+  options: { display: Display; partitionCount?: number; append: (parts: BlobPart[]) => void },
 ) => Promise<void>;
 
 /** The types of a download, by label. */
@@ -58,6 +66,7 @@ export function saveFile(name: string, parts: BlobPart[]): void {
 
 /** Reads all pages of a view, oldest first. */
 export async function* pagesOf(view: View, signal: AbortSignal): AsyncGenerator<MessagePage> {
+  await awaitTransactions(view, signal);
   for (let after = "";;) {
     const path = apiPath(["topics", view.topic, "messages"], { ...firstPageQuery(view), after });
     const page = await request<MessagePage>(path, { signal });
@@ -67,11 +76,36 @@ export async function* pagesOf(view: View, signal: AbortSignal): AsyncGenerator<
   }
 }
 
-async function writeJsonLines(...[pages, { append }]: Parameters<Writer>): Promise<void> {
+/** An open transaction hides the later messages of its partition. @throws if it doesn't end. */
+async function awaitTransactions({ partition, topic }: View, signal: AbortSignal): Promise<void> {
+  const path = apiPath(["topics", topic, "offsets"], { partition: partition ?? undefined });
+  const first = await request<TopicOffsets>(path, { signal });
+  const untilMs = Date.now() + TRANSACTION_WAIT.ms;
+  for (let listed = first;; listed = await request<TopicOffsets>(path, { signal })) {
+    const blocked = first.partitions.find(({ endOffset }, at) =>
+      endOffset !== null && (listed.partitions[at]?.lastStableOffset ?? 0) < endOffset
+    );
+    if (blocked === undefined) return;
+    if (Date.now() > untilMs) {
+      throw new Error(
+        `An open transaction hides later messages of partition ${blocked.partition}. ` +
+          "Try again when it has ended: see the page Transactions.",
+      );
+    }
+    await new Promise((resolve) => setTimeout(resolve, TRANSACTION_WAIT.pollMs));
+  }
+}
+
+async function writeJsonLines(
+  ...[pages, { append, partitionCount }]: Parameters<Writer>
+): Promise<void> {
   const out = new OutputBuffer({ outBytes: (bytes) => append([bytes.slice()]) });
   for await (const messages of pages) {
     for (const message of messages) {
-      writeJsonLine(out, { ...messageOfJson(message), decoded: message.decoded }, isUtf8);
+      writeJsonLine(out, { ...messageOfJson(message), decoded: message.decoded }, {
+        isUtf8,
+        partitionCount,
+      });
     }
   }
   out.flush();

@@ -23,7 +23,8 @@ const TYPE_NAMES = Object.keys(FILE_TYPES) as readonly (keyof typeof FILE_TYPES)
  * Saves the listed messages, or reads and saves all that match. Closing the dialog cancels the
  * download.
  */
-export function DownloadDialog({ display, onClose, view, window }: {
+export function DownloadDialog({ display, onClose, partitionCount, view, window }: {
+  partitionCount: number;
   view: View;
   display: Display;
   window: MessageWindow;
@@ -70,7 +71,7 @@ export function DownloadDialog({ display, onClose, view, window }: {
       parts.push(part);
       bytes += part.size;
     };
-    await write(pages(), { append, display });
+    await write(pages(), { append, display, partitionCount });
     if (closed.signal.aborted) return;
     saveFile(`${view.topic}.${extension}`, parts);
     if (warning !== "") throw new Error(`The file is incomplete, because ${warning}.`);

@@ -157,7 +157,13 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
         </span>
         <div class="filter-bar">
           <FilterButtons view={view} messages={window.messages} onChange={search} />
-          <ResultActions view={view} window={window} display={display} onDisplay={setDisplay} />
+          <ResultActions
+            topic={topic}
+            view={view}
+            window={window}
+            display={display}
+            onDisplay={setDisplay}
+          />
         </div>
         <FilterChips view={view} onChange={show} />
         {isMissing && (
@@ -218,7 +224,8 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
 }
 
 /** The buttons that act on the listed messages, with their dialogs. */
-function ResultActions({ display, onDisplay, view, window }: {
+function ResultActions({ display, onDisplay, topic, view, window }: {
+  topic: TopicDetails;
   view: View;
   window: MessageWindow;
   display: Display;
@@ -245,7 +252,13 @@ function ResultActions({ display, onDisplay, view, window }: {
         />
       )}
       {open === "Download" && (
-        <DownloadDialog view={view} display={display} window={window} onClose={close} />
+        <DownloadDialog
+          partitionCount={topic.partitions.length}
+          view={view}
+          display={display}
+          window={window}
+          onClose={close}
+        />
       )}
       {open === "Share" && (
         <ShareDialog

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { parseIsoTime } from "../../world/iso_time.ts";
 import type { Message, Query } from "../api/mod.ts";
 import { linkTo } from "../ui/route.ts";
 import type { Display } from "./columns.ts";
@@ -67,7 +68,7 @@ function startOf(text: string): Start {
   if (text === "oldest") return { at: "oldest" };
   const offset = numberOf(text);
   if (offset !== null) return { at: "offset", offset };
-  return Number.isNaN(Date.parse(text)) ? { at: "newest" } : { at: "time", time: text };
+  return Number.isNaN(parseIsoTime(text, "utc")) ? { at: "newest" } : { at: "time", time: text };
 }
 
 function startText(start: Start): string {

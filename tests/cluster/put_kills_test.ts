@@ -1,12 +1,13 @@
 /** Interrupts `walrus cli put` with signals and by killing its node, and resumes it as advised. */
 
 import assert from "node:assert/strict";
+import * as fs from "node:fs";
 import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder, testSeeds } from "../helpers/world/mod.ts";
 import { SeededRandom } from "../sim/world/mod.ts";
 import { startCommand } from "./command.ts";
-import { until, withCluster } from "./mod.ts";
+import { pause, until, withCluster } from "./mod.ts";
 
 const LINES = 1_500_000;
 const KEYS = 101;
@@ -30,7 +31,7 @@ for (const [index, seed] of testSeeds(2).entries()) {
         const put = (timeout: string, resume: string) =>
           startCommand(
             `cli --addr ${addresses} --timeout ${timeout} put t -f ${folder}/input${flags}${resume}`,
-            {},
+            { XDG_STATE_HOME: folder },
           );
         let resume = "";
         const codes: number[] = [];
@@ -41,10 +42,10 @@ for (const [index, seed] of testSeeds(2).entries()) {
           const goal = before + random.below(10_000);
           while (run.child.exitCode === null && await stored() <= goal);
           if (isKill) await node!.kill();
-          else run.child.kill(random.chance(0.5) ? "SIGINT" : "SIGTERM");
+          else run.child.kill(random.pick(["SIGINT", "SIGTERM", "SIGKILL", "SIGKILL"]));
           codes.push(await run.code);
           assert.notEqual(codes.at(-1), 0, `the load ended after ${codes.length} runs`);
-          resume = / --resume \S+/.exec(run.text)?.[0] ?? assert.fail(run.text);
+          resume = " --resume";
           if (isKill) await restart();
         }
         assert.ok(codes.includes(4), `no outcome was unknown: ${codes}`);
@@ -84,3 +85,47 @@ Deno.test("A stream sends each line at once, and waits through an outage", () =>
     );
     assert.deepEqual(values, ["before", "during", "after"]);
   }, { nodes: 1 }));
+
+Deno.test("A followed log is shipped once, through rotations and kills", () =>
+  inFolder((folder) =>
+    withCluster({}, async ({ cluster: { addresses } }) => {
+      await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
+      await client.createTopic("t");
+      const log = `${folder}/app.log`;
+      let count = 0;
+      const write = async () => {
+        await pause(20); // Rotated files are ordered by their times.
+        fs.appendFileSync(log, Array.from({ length: 100 }, () => `${count++}\n`).join(""));
+      };
+      const shipped = () =>
+        until("the lines are stored", async () =>
+          (await client.offsets("t"))[0]!.lastStableOffset >= count);
+      const start = () =>
+        startCommand(`cli --addr ${addresses} put t -F -f ${log}`, { XDG_STATE_HOME: folder });
+      let rotations = 0;
+      const rename = () =>
+        fs.renameSync(log, `${log}.${++rotations}`);
+      const copy = () => {
+        fs.copyFileSync(log, `${log}.${++rotations}`);
+        fs.truncateSync(log);
+      };
+      let run = start();
+      for (const rotate of [rename, copy]) {
+        await write().then(shipped).then(write).then(rotate).then(write).then(shipped).then(write);
+        run.child.kill("SIGKILL");
+        await run.code;
+        await write().then(rotate).then(write).then(rotate).then(write);
+        run = start();
+      }
+      await shipped();
+      run.child.kill("SIGTERM");
+      assert.equal(await run.code, 0, run.text);
+      const values = await Array.fromAsync(client.tail("t", { follow: false }), (each) =>
+        Number(each.text()));
+      assert.deepEqual(
+        values,
+        Array.from({ length: count }, (_, at) =>
+          at),
+      );
+    }, { nodes: 1 })
+  ));

@@ -21,8 +21,14 @@ export interface CliResult {
 /** What a test of {@link withCli} gets. */
 export interface CliBench {
   /** Runs the words, which are separated by spaces, with `--file` for the input if there is one. */
-  cli(words: string, input?: string | Uint8Array): Promise<CliResult>;
+  cli(
+    words: string,
+    input?: string | Uint8Array,
+    options?: { address: string; timeout: string },
+  ): Promise<CliResult>;
   client: WalrusClient;
+  /** The progress file of each `put` that has an input. */
+  progress: string;
   /** Called before each write of a message. */
   hooks: { onWrite(): void };
 }
@@ -32,8 +38,9 @@ export function withCli(test: (bench: CliBench) => Promise<void>): Promise<void>
   return inFolder(async (folder) => {
     await using node = await startTestNode({ maxSegmentEntries: 1e6, maxSegmentBytes: 2 ** 26 });
     await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
+    const progress = `${folder}/progress`;
     const hooks = { onWrite() {} };
-    const cli: CliBench["cli"] = async (words, input) => {
+    const cli: CliBench["cli"] = async (words, input, options) => {
       const parts: Uint8Array[] = [];
       let error = "";
       const output: Output = {
@@ -49,12 +56,17 @@ export function withCli(test: (bench: CliBench) => Promise<void>): Promise<void>
       };
       const file = input === undefined ? [] : ["--file", `${folder}/input`];
       if (input !== undefined) await Deno.writeFile(file[1]!, Buffer.from(input));
-      const connection = ["--addr", node.address, "--wait", "60s", "--timeout", "60s"];
+      if (input !== undefined && !/--progress|--whole/.test(words)) {
+        file.push("--progress", progress);
+      }
+      const connection = options === undefined
+        ? ["--addr", node.address, "--wait", "60s", "--timeout", "60s"]
+        : ["--addr", options.address, "--timeout", options.timeout];
       const code = await runProgram(["cli", ...connection, ...words.split(" "), ...file], {
         output,
       });
       return { code, out: `${Buffer.concat(parts)}`, error };
     };
-    await test({ cli, client, hooks });
+    await test({ cli, client, hooks, progress });
   });
 }

@@ -215,7 +215,8 @@ Deno.test("tail() yields no message of an open or aborted transaction", () =>
     const abort = await begin("aborted");
     const commit = await begin("committed");
     await client.produce("t", "behind");
-    assert.deepEqual(await read(client), ["before"]);
+    await assert.rejects(read(client), { name: "OpenTransactionError", message: /aborted/ });
+    assert.deepEqual(await read(client, { until: 1 }), ["before"]);
     await abort({ isCommit: false });
     await commit({ isCommit: true });
     await sleep(clock, 1000);

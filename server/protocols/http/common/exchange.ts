@@ -23,11 +23,12 @@ export interface RequestHead {
 
 /**
  * The request that a route receives. Hono declares `raw` as a complete `Request`, but it is a
- * {@link LazyRequest}, so this type lists only the members that work.
+ * {@link LazyRequest}, so this type lists only the members that work. Hono's own `text()` would
+ * follow a declared charset, and replace the bytes that are invalid in it.
  */
 export type RouteRequest =
-  & Pick<HonoRequest, "arrayBuffer" | "header" | "method" | "path" | "text" | "url">
-  & { readonly raw: RequestHead & Pick<Request, "body" | "signal"> };
+  & Pick<HonoRequest, "arrayBuffer" | "header" | "method" | "path" | "url">
+  & { readonly raw: RequestHead & Pick<Request, "body" | "signal" | "text"> };
 
 /** Header fields. `fields` has their names in lower case. */
 export class HeaderFields {
@@ -70,6 +71,7 @@ export class LazyRequest {
   readonly url: string;
   readonly headers: HeaderFields;
   readonly #body: RequestBody;
+  #text: Promise<string> | null = null;
   #ending: AbortController | null = null;
   /** Like that of `signal`. */
   aborted = false;
@@ -96,7 +98,12 @@ export class LazyRequest {
   }
 
   /** @throws {HttpError} for invalid UTF-8. */
-  async text(): Promise<string> {
+  text(): Promise<string> {
+    this.#text ??= this.#decode();
+    return this.#text;
+  }
+
+  async #decode(): Promise<string> {
     const bytes = hasBody(this) ? await this.#body.readAll() : undefined;
     try {
       return DECODER.decode(bytes);

@@ -43,7 +43,7 @@ export async function rejectionOfJson(request: HonoRequest): Promise<HttpError |
     : /\/(heartbeat|offsets|trim)$/.test(request.path)
     ? OFFSETS_VALUES_MAX
     : VALUES_MAX;
-  if (!hasMoreValues(await request.text(), valuesMax)) return null;
+  if (!hasMoreValues(await request.raw.text(), valuesMax)) return null;
   const detail = `the body exceeds ${valuesMax} JSON values: split it into several requests`;
   return new HttpError(413, "tooLarge", detail);
 }

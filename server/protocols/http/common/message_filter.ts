@@ -12,6 +12,7 @@ import {
   ExactNumber,
   foldCase,
   parseExactJson,
+  parseJsonPath,
   valuesAt,
 } from "../../../../world/mod.ts";
 import type { Message } from "../../../records/mod.ts";
@@ -191,10 +192,19 @@ function folded(text: string, needsFolding: RegExp): string {
   return needsFolding.test(lower) ? foldCase(lower) : lower;
 }
 
+/** Whether the text is one condition. An operand that looks like a second one needs quotes. */
+export function isCondition(text: string): boolean {
+  const [, path, , operand = ""] = CONDITION.exec(text) ?? [];
+  if (path === undefined || parseJsonPath(path) === null) return false;
+  const isQuoted = /^(["']).*\1$/s.test(operand.trim()) &&
+    !/["'] +(and|or|&&|\|\|) /i.test(operand);
+  return isQuoted || !/( (and|or) |&&|\|\|) *\S+ *(!=|[=<>])/i.test(operand);
+}
+
 function parseCondition(text: string): (json: unknown) => boolean {
   const [, path = "", operator = "", written = ""] = CONDITION.exec(text)!;
   const operand = written.trim().replace(/^(["'])(.*)\1$/s, "$2");
-  const keys = path.trim().split(".");
+  const keys = parseJsonPath(path)!;
   const number = decimalFrom(operand);
   /**
    * Compares numbers with numbers, also those in strings, and other strings (such as times) with

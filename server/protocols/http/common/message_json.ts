@@ -140,7 +140,9 @@ export function timeText(timeMs: number): string | null {
  * UTC, because nodes may have different local time zones.
  */
 export function timeMsOf(text: string): number {
-  if (/^\d{1,16}$/.test(text)) return Number(text);
+  // These would be a date or seconds. As milliseconds, they would select all messages or none.
+  if (/^(20\d{6}|[12]\d{9})$/.test(text)) return NaN;
+  if (/^\d{1,15}$/.test(text)) return Number(text);
   // In a query, an unescaped plus sign arrives as a space.
   return parseIsoTime(text.replace(/(?<=:[\d.,]+) (?=\d\d(:?\d\d)?$)/, "+"), "utc");
 }

@@ -132,7 +132,10 @@ export interface RangeQuery {
 export async function boundsOf(
   broker: Broker,
   topic: TopicDescription,
-  { places, since, until }: RangeQuery & { places: ReadOffsets },
+  { endOffset = Infinity, places, since, until }: RangeQuery & {
+    endOffset?: number | undefined;
+    places: ReadOffsets;
+  },
 ): Promise<Map<number, OffsetBounds>> {
   if (since !== undefined && until !== undefined && timeMsOf(since) >= timeMsOf(until)) {
     throw invalidRequest(`the time range from ${since} to ${until} is empty: choose a later end`);
@@ -148,7 +151,7 @@ export async function boundsOf(
     const start = since === undefined
       ? 0
       : (await broker.offsetForTime(name, timeMsOf(since)))?.offset ?? stable;
-    const end = until === undefined ? Infinity : stable;
+    const end = Math.min(endOffset, until === undefined ? Infinity : stable);
     // If the time range begins at the oldest retained message, it may also have included messages
     // that are now deleted. Its lower bound is then 0, not the log start offset. Otherwise a cursor
     // in the deleted offsets would be moved up to the bound, and the client not be told what it

@@ -254,7 +254,7 @@ async function readJson(
 ): Promise<unknown> {
   const type = mediaTypeOf(request.header("content-type"));
   if (hasJsonBody(request)) {
-    const text = await request.text();
+    const text = await request.raw.text();
     if (text === "" && !isRequired) return undefined;
     const scheduler = text.length > SLICED_CHARS_MIN ? env.session.client.clock.scheduler : null;
     if (scheduler?.isTimeUp) await scheduler.next("request");

@@ -9,6 +9,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
+import { parseIsoTime } from "../../../../world/mod.ts";
 
 const PAGE_MAX = 1000;
 const PAGE_DEFAULT = 100;
@@ -166,3 +167,9 @@ export function pageOf<Item>(
   const next = rest.length > limit ? nameOf(rest[limit - 1]!) : null;
   return { items: rest.slice(0, limit), paging: { total: matching.length, next } };
 }
+
+/** A time in a request. Read it with `timeMsOf`. */
+export const zonedTime: z.ZodString = z.string().max(80).refine(
+  (text) => !Number.isNaN(parseIsoTime(text, "none")),
+  "expected a time such as 2026-12-20T22:50:00Z",
+).openapi({ format: "date-time" });

@@ -57,6 +57,7 @@ export const BATCH_ROUTES: readonly Route[] = [
         producerId: z.string().describe("Up to 19 digits"),
         topicId: z.string(),
         hasConnectionQuota: z.boolean().describe("Whether the user's connections are limited"),
+        isCompacted: z.boolean(),
         earlierCounts: z.array(count).describe(
           "If the topic is compacted, the partition counts that it has had before",
         ),
@@ -74,6 +75,7 @@ export const BATCH_ROUTES: readonly Route[] = [
     const producerId = `${broker.newProducerId()}`;
     const hasConnectionQuota = session.client.budgets.hasConnectionQuota(access.user);
     const layout = {
+      isCompacted: isCompacted({ settings }),
       earlierCounts: isCompacted({ settings }) ? [...earlierCounts] : [],
       partitionCount: leaders.length,
       leaders,

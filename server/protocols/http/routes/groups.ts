@@ -19,6 +19,7 @@ import {
 } from "../../../reports/mod.ts";
 import { timeText } from "../common/message_json.ts";
 import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
+import { timeMsOf } from "../common/message_json.ts";
 import {
   count,
   offsetList,
@@ -30,6 +31,7 @@ import {
   time,
   TopicName,
   Trend,
+  zonedTime,
 } from "../common/schemas.ts";
 import { Version, versionOf } from "../common/versions.ts";
 
@@ -138,7 +140,7 @@ export const GroupReset = z.union([
   only({ ...reset, offset: count }),
   only({
     ...reset,
-    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
+    time: zonedTime,
   }).describe("Reset to the first message at or after this time"),
   only({ ...reset, to: z.enum(["earliest", "latest"]) }),
   only({ ...reset, shiftBy: z.int() }).describe(
@@ -291,7 +293,7 @@ function targetOf(reset: z.output<typeof GroupReset>): ResetTarget["to"] {
   if ("offsets" in reset) return { offsets: reset.offsets };
   if ("offset" in reset) return { offset: reset.offset };
   if ("shiftBy" in reset) return { shiftBy: reset.shiftBy };
-  return "time" in reset ? { time: Date.parse(reset.time) } : reset.to;
+  return "time" in reset ? { time: timeMsOf(reset.time) } : reset.to;
 }
 
 function groupOf(

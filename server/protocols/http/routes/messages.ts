@@ -12,7 +12,7 @@ import { appendDepsOf, appendLines } from "../common/appends.ts";
 import { liveEvents } from "../common/live.ts";
 import { objectWithList } from "../common/message_writer.ts";
 import { MergedReader } from "../common/merged_reader.ts";
-import { CONDITION, filterOf, type FilterQuery } from "../common/message_filter.ts";
+import { filterOf, type FilterQuery, isCondition } from "../common/message_filter.ts";
 import { bytesOf, Message, messageOf, timeMsOf } from "../common/message_json.ts";
 import {
   boundsOf,
@@ -95,11 +95,14 @@ const optionalTime = z.string().max(40).refine(
 ).optional();
 
 /** A query parameter that may be repeated. */
-function conditions(pattern: RegExp, expected: string): z.ZodPreprocess<z.ZodArray<z.ZodString>> {
+function conditions(
+  isValid: (text: string) => boolean,
+  expected: string,
+): z.ZodPreprocess<z.ZodArray<z.ZodString>> {
   return z.preprocess(
     (value) => value === undefined ? [] : [value].flat(),
-    z.array(z.string().max(1000).regex(pattern, expected)).max(20),
-  ).openapi({ type: "array", items: { type: "string", pattern: pattern.source } });
+    z.array(z.string().max(1000).refine(isValid, expected)).max(20),
+  ).openapi({ type: "array", items: { type: "string" } });
 }
 
 /** Query parameters that select the messages and the starting point. */
@@ -121,12 +124,15 @@ const selection = {
   key: z.string().max(1000).optional().describe(
     "The entire key. An integer also matches its 4 or 8 big-endian bytes, a UUID its 16 bytes, and `0x00ff` those bytes",
   ),
-  header: conditions(/^[^=]/, "expected a header name, or name=value")
+  header: conditions((text) => /^[^=]/.test(text), "expected a header name, or name=value")
     .describe("A header that must be present: `name`, or `name=value` with a value as for `key`"),
-  field: conditions(CONDITION, "expected a condition such as user.id=42 or latency>100")
+  field: conditions(
+    isCondition,
+    "expected a condition such as user.id=42 or items[0].price>100, one at a time",
+  )
     .describe(
       "A condition on JSON values, such as `user.id=42` or `latency>100`. " +
-        "In an array, `items.0.sku` tests one element, and `items.sku` all. " +
+        "In an array, `items[0].sku` tests one element, and `items.sku` all. " +
         "Values with more than 4 MiB or 100,000 elements count as `untested`",
     ),
 };
@@ -138,6 +144,8 @@ const MessagesQuery = z.object({
     .describe("The `before` cursor of an earlier page"),
   since: optionalTime.describe("Omit messages before this time"),
   until: optionalTime.describe("Omit messages at or after this time"),
+  endOffset: integer(0, Number.MAX_SAFE_INTEGER).optional()
+    .describe("Omit messages at or after this offset, in each partition"),
   limit: integer(1, 1000).default(50),
   scanMs: integer(1, SCAN_MS_MAX).default(SCAN_MS_MAX)
     .describe("Time after which a filtered request returns the matches so far, in milliseconds"),
@@ -196,8 +204,12 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     const { clock } = session.client;
     const onIdle = () => responses.shrink(0);
     const body = liveEvents({ broker, clock, ended, isAllPartitions, onIdle, reader, topic });
-    // Disable nginx's response buffering, which would delay the events.
-    const headers = { "content-type": "text/event-stream", "x-accel-buffering": "no" };
+    // A proxy that buffers or compresses the response would delay the events.
+    const headers = {
+      "cache-control": "no-store, no-transform",
+      "content-type": "text/event-stream",
+      "x-accel-buffering": "no",
+    };
     return context.body(body, 200, headers);
   }),
 
@@ -259,7 +271,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     const body = call.json as MessageInput | MessageInput[];
     const messages = await maybeEncode(
       await mapMessages([body].flat(), (message) => messageOf({ key, partition, ...message }), {
-        body: await req.text(),
+        body: await req.raw.text(),
         scheduler: deps.clock.scheduler,
       }),
       call,
@@ -287,7 +299,11 @@ async function beginReading(
   { aheadBytesMax, isBackward, query }: {
     aheadBytesMax: () => number;
     isBackward: boolean;
-    query: FilterQuery & RangeQuery & StartQuery & { limit?: number; scanMs?: number };
+    query: FilterQuery & RangeQuery & StartQuery & {
+      limit?: number;
+      scanMs?: number;
+      endOffset?: number | undefined;
+    };
   },
 ): Promise<Reading> {
   const { broker, context, largeValues, params, deps, session } = call;
@@ -295,15 +311,16 @@ async function beginReading(
   const selection = await startOf(broker, topic, query);
   const filter = filterOf(query);
   const { places } = selection;
-  const { scanMs = SCAN_MS_MAX, since, until } = query;
+  const { endOffset, scanMs = SCAN_MS_MAX, since, until } = query;
   const hasRange = since !== undefined || until !== undefined;
   const isFiltered = filter !== null || hasRange;
   const reader = new MergedReader({
     broker,
     isBackward,
     places,
+    ...(hasRange || endOffset !== undefined) &&
+      { bounds: await boundsOf(broker, topic, { endOffset, places, since, until }) },
     ...hasRange && {
-      bounds: await boundsOf(broker, topic, { places, since, until }),
       times: {
         sinceMs: since === undefined ? -Infinity : timeMsOf(since),
         untilMs: until === undefined ? Infinity : timeMsOf(until),

@@ -12,6 +12,7 @@ import { HttpError } from "../common/problems.ts";
 import { changedError } from "../common/versions.ts";
 import { DeadLetterLimit, QUEUE, QueueParams, requireDeadLetterLimit } from "./queues.ts";
 import { contentOf, jsonOf, noContent, type Route, route } from "../common/routes.ts";
+import { timeMsOf } from "../common/message_json.ts";
 import {
   count,
   integer,
@@ -21,6 +22,7 @@ import {
   PartitionOffset,
   time,
   Trend,
+  zonedTime,
 } from "../common/schemas.ts";
 
 /** The result of a purge. */
@@ -59,7 +61,7 @@ export const QueueSeek = z.union([
   only({ ...seekOptions, offset: count }),
   only({
     ...seekOptions,
-    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
+    time: zonedTime,
   }).describe("Seek to the first message at or after this time"),
   only({ ...seekOptions, to: z.enum(["earliest", "latest"]) }),
   only({ dryRun: seekOptions.dryRun, offsets: offsetList(SeekOffset) })
@@ -237,5 +239,5 @@ function unknownDeadLetter(queue: string, offset: number): HttpError {
 function targetOf(seek: QueueSeek): SeekTarget {
   if ("offsets" in seek) return { offsets: seek.offsets };
   if ("offset" in seek) return { offset: seek.offset };
-  return "time" in seek ? { timeMs: Date.parse(seek.time) } : seek.to;
+  return "time" in seek ? { timeMs: timeMsOf(seek.time) } : seek.to;
 }

@@ -6,7 +6,8 @@
 
 import { z } from "@hono/zod-openapi";
 import { jsonOf, type Route, route } from "../common/routes.ts";
-import { count, PageQuery, time } from "../common/schemas.ts";
+import { timeMsOf } from "../common/message_json.ts";
+import { count, PageQuery, time, zonedTime } from "../common/schemas.ts";
 
 /** Some of the restore points under the cluster's current prefix. */
 export const RestorePoints = z.object({
@@ -26,12 +27,12 @@ export const RESTORE_POINTS_ROUTE: Route = route("GET /v1/backup/restore-points"
   description: "The list can be up to a minute old.",
   isUnstable: true,
   query: PageQuery.pick({ limit: true }).extend({
-    until: z.iso.datetime({ offset: true }).optional().describe("Omit later restore points"),
+    until: zonedTime.optional().describe("Omit later restore points"),
   }),
   response: jsonOf(RestorePoints, "The latest restore points"),
 }, async ({ broker, query: { limit, until } }) => {
   const all = await broker.restorePoints();
-  const untilMs = until ? Date.parse(until) : Infinity;
+  const untilMs = until ? timeMsOf(until) : Infinity;
   const timeOf = ({ timeMs }: { timeMs: number }) => new Date(timeMs).toISOString();
   const end = all.findLastIndex(({ timeMs }) => timeMs <= untilMs) + 1;
   return {

@@ -117,7 +117,7 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
   }, async (call) => {
     const { context: { req }, headers, json } = call;
     const messages = await mapMessages(json.messages, (message) => message, {
-      body: await req.text(),
+      body: await req.raw.text(),
       field: "messages",
       scheduler: call.session.client.clock.scheduler,
     });

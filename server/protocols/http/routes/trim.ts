@@ -14,6 +14,7 @@ import {
 } from "../../../common/mod.ts";
 import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
 import { jsonOf, type Route, route } from "../common/routes.ts";
+import { timeMsOf } from "../common/message_json.ts";
 import {
   count,
   listOf,
@@ -22,6 +23,7 @@ import {
   partitionIn,
   PartitionOffset,
   TopicPath,
+  zonedTime,
 } from "../common/schemas.ts";
 import { TOPIC } from "./topics.ts";
 import { unfinishedWarnings } from "../common/unfinished.ts";
@@ -40,7 +42,7 @@ const TopicTrim = z.union([
   only({ ...scope, offset: count }).describe("Delete the messages before this offset"),
   only({
     ...scope,
-    time: z.iso.datetime({ offset: true, error: "expected a time such as 2026-12-20T22:50:00Z" }),
+    time: zonedTime,
   }).describe("Delete up to the first message at or after this time, if an older one precedes it"),
   only({
     ...scope,
@@ -133,7 +135,7 @@ async function rangeOf(broker: Broker, name: string, trim: PartitionTrim) {
   if ("time" in trim) {
     const offsetAt = async (timeMs: number) =>
       Math.min(next, (await broker.offsetForTime(name, timeMs))?.offset ?? next);
-    to = await offsetAt(Date.parse(trim.time));
+    to = await offsetAt(timeMsOf(trim.time));
     // ⛔ A lookup skips messages without a timestamp. Delete nothing unless some message is known to
     // be older.
     if (to > first && await offsetAt(0) >= to) to = first;
