@@ -13,7 +13,7 @@ import type { Input } from "../common/input_file.ts";
 import { FailureError, systemReason } from "../common/mod.ts";
 import { pause } from "../shell/signals.ts";
 import { hasStart, START_BYTES, startOf } from "./load_recorder.ts";
-import type { InputStart } from "./progress_file.ts";
+import type { Progress } from "./progress_file.ts";
 
 const POLL_MS = 100;
 const READ_BYTES = 512 * 1024;
@@ -22,12 +22,34 @@ const ROTATED_SUFFIX = /^[._-]\d[\d._T-]*(\.(gz|bz2|xz|zst))?$/;
 /** The file has lost the bytes that were read. */
 export class TruncatedError extends Error {}
 
-/** Returns the path of the log's file that has this start, or `null`. */
-export function findByStart(path: string, start: InputStart): string | null {
-  return [path, ...rotatedFiles(path).map((each) => each.path).reverse()].find((each) => {
+/**
+ * Returns the path of the log's file that has this start, or `null`. All files may start with the
+ * same header, so it prefers the one with this inode.
+ */
+export function findByStart(
+  path: string,
+  { inode, start }: Pick<Progress, "inode" | "start">,
+): string | null {
+  const found = [path, ...rotatedFiles(path).map((each) => each.path).reverse()].filter((each) => {
     using file = maybeOpen(each);
     return file !== null && hasStart(firstBytesOf(file), start);
-  }) ?? null;
+  });
+  return found.find((each) => inodeOf(each) === inode) ?? found[0] ?? null;
+}
+
+/** Returns `null` if the file doesn't exist. */
+export function inodeOf(path: string): number | null {
+  return fs.statSync(path, { throwIfNoEntry: false })?.ino ?? null;
+}
+
+/** Returns the last change of the log's rotated files, in Unix milliseconds, or 0. */
+export function lastRotatedMs(path: string): number {
+  return rotatedFiles(path).at(-1)?.timeMs ?? 0;
+}
+
+/** Whether this is a rotated file of the log that has been compressed. */
+export function isCompressed(path: string, logPath: string): boolean {
+  return ROTATED_SUFFIX.exec(path.slice(logPath.length))?.[1] !== undefined;
 }
 
 /** Returns the path of the log's oldest file that has changed after this time. */

@@ -24,7 +24,15 @@ import { withProgress } from "../common/progress.ts";
 import { printOk, type ShellDeps } from "../shell/parts.ts";
 import type { PutFlags } from "../shell/put_command.ts";
 import { delimiterOf, Feeder } from "./feeder.ts";
-import { findAfter, findByStart, FollowedFile, TruncatedError } from "./followed_file.ts";
+import {
+  findAfter,
+  findByStart,
+  FollowedFile,
+  inodeOf,
+  isCompressed,
+  lastRotatedMs,
+  TruncatedError,
+} from "./followed_file.ts";
 import { ChangedInputError, InputChecksum, NO_CHECK } from "./input_checksum.ts";
 import { Load, type LoadOptions } from "./load.ts";
 import { currentBoot, LoadRecorder, START_BYTES, startOf } from "./load_recorder.ts";
@@ -153,7 +161,7 @@ class PutJob {
     for (let wasTruncated = false;;) {
       const hasLines = earlier.check.lastLine > 0;
       let path = hasLines
-        ? findByStart(logPath, earlier.start)
+        ? findByStart(logPath, earlier)
         : findAfter(logPath, earlier.previousFileMs);
       if (path === null && !wasTruncated) {
         throw new FailureWithStepsError(
@@ -165,12 +173,24 @@ class PutJob {
         warn(`${logPath} was truncated. Any lines that were written just before are lost.`);
         [earlier, path] = [this.#fresh(init), logPath];
       }
+      if (isCompressed(path, logPath)) {
+        throw new FailureWithStepsError(`The next file of the log, ${path}, is compressed.`, [
+          "Decompress it, or move it away if its lines are stored. Then repeat the command.",
+        ]);
+      }
       const file = new FollowedFile(path, { logPath, signal });
-      const outcome = await this.#run(file, { earlier, init });
+      const outcome = await this.#run(file, {
+        earlier: { ...earlier, inode: inodeOf(path) },
+        init,
+      });
       const error = outcome.failure?.error;
       if (error === interrupted && unconfirmedCountOf(outcome.progress) === 0) return;
       wasTruncated = error instanceof TruncatedError;
-      if (error !== undefined && !wasTruncated) throw this.#explain(outcome);
+      // `copytruncate` copies the file and truncates it later. The lines between those two steps may
+      // be stored, although the copy ends before them.
+      const isShortCopy = error instanceof ChangedInputError && file.changedMs > 0 &&
+        earlier.inode === inodeOf(logPath) && earlier.line === earlier.check.lastLine;
+      if (error !== undefined && !wasTruncated && !isShortCopy) throw this.#explain(outcome);
       init = await initProducer(this.#topic, { ...sending.deps, ...sending.retry });
       earlier = wasTruncated
         ? { ...recorder.current, boot: null }
@@ -190,7 +210,8 @@ class PutJob {
       check: NO_CHECK,
       failedLine: null,
       keySchemaId: null,
-      previousFileMs: null,
+      previousFileMs: this.#options.flags.follow ? lastRotatedMs(this.#options.inputName) : null,
+      inode: null,
       boot: null,
       partitions: [],
     };
