@@ -12,7 +12,13 @@ import * as fs from "node:fs";
 import { uptime } from "node:os";
 import { crc32 } from "node:zlib";
 import { bootId } from "../../world/real/mod.ts";
-import { FailureError, FailureWithStepsError, statePath, systemReason } from "../common/mod.ts";
+import {
+  FailureError,
+  FailureWithStepsError,
+  statePath,
+  systemReason,
+  UsageError,
+} from "../common/mod.ts";
 import { type InputStart, type Progress, ProgressFile, readProgress } from "./progress_file.ts";
 
 /** The number of first bytes that identify an input. */
@@ -74,6 +80,12 @@ export class LoadRecorder implements Disposable {
     const { input, mode, topic, warn } = options;
     const folder = folderOf(topic);
     const chosen = options.path ?? await chooseFile(folder, options);
+    if (options.path !== undefined && fs.existsSync(options.path)) {
+      // The file is replaced and removed, which would destroy the input or a device.
+      if (fs.realpathSync(options.path) === input || !fs.statSync(options.path).isFile()) {
+        throw new UsageError("--progress must be a regular file, and not the input.");
+      }
+    }
     // Two loads of one file get the same name, so that the lock keeps them apart.
     const name = input === STREAM ? crypto.randomUUID() : `${options.topicId}-${crc32(input)}`;
     let file: ProgressFile | null;
@@ -176,7 +188,11 @@ async function chooseFile(
   const own = all.filter(({ progress }) => progress.input === input && input !== STREAM);
   const exact = own.find(({ progress }) => progress.topicId === topicId);
   if (exact !== undefined || mode !== "resume") return exact?.path;
-  const stopped = (own.length > 0 ? own : all).filter(({ path }) => !isRunning(path));
+  // A load that has read nothing would match any input, also one whose load has finished.
+  const others = all.filter(({ progress }) =>
+    progress.input === input || progress.check.lastLine > 0
+  );
+  const stopped = (own.length > 0 ? own : others).filter(({ path }) => !isRunning(path));
   if (stopped.length < 2) return stopped[0]?.path;
   const bytes = await peek();
   const rankOf = ({ progress }: { progress: Progress }) =>

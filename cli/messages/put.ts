@@ -320,10 +320,11 @@ class PutJob {
     const unit = delimiterOf(flags) ? "record" : "line";
     const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
     const text = `Stopped at ${unit} ${line}: ${reason}`;
+    const skipping = rejects === null ? ` To skip invalid ${unit}s, add --rejects FILE.` : "";
     const advice = !recorder.isResumable
       ? "It can't be resumed, because it has no progress file."
       : flags.follow
-      ? `To store each of the other ${unit}s once, repeat the command.`
+      ? `To store each of the other ${unit}s once, repeat the command.${skipping}`
       : `To store each of the other ${unit}s once, repeat the command on the same input with --resume`;
     if (progress === null) {
       return new FailureWithStepsError(text, ["This run has stored nothing.", advice], {

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { dirname } from "node:path";
 import type { WalrusClient } from "../../client/mod.ts";
 import { withCli } from "../../tests/helpers/cli_run.ts";
 import { testSeeds } from "../../tests/helpers/world/mod.ts";
@@ -170,6 +171,16 @@ Deno.test("A load without a progress file runs, and says so", () =>
     await client.createTopic("t");
     const { error, out } = await cli("put t --progress /dev/null/progress", "a\n");
     assert.deepEqual([out, /can't be resumed/.test(error)], ["OK 1\n", true]);
+  }));
+
+Deno.test("put --progress overwrites neither the input nor a special file", () =>
+  withCli(async ({ cli, client, progress }) => {
+    await client.createTopic("t");
+    fs.symlinkSync("/dev/null", progress);
+    for (const path of [`${dirname(progress)}/input`, progress]) {
+      const { error } = await cli(`put t --restart --progress ${path}`, "a\n");
+      assert.match(error, /must be a regular file, and not the input/);
+    }
   }));
 
 Deno.test("An export is in partition order, and an import asks before it splits keys", () =>

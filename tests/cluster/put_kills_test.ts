@@ -218,3 +218,22 @@ Deno.test("A followed log stops at a compressed file, and continues after gunzip
     fs.rmSync(`${log}.2.gz`);
     await ship("1 2 3");
   }));
+
+Deno.test("A finished load of a file isn't resumed from the progress of an idle stream", () =>
+  inFolder((folder) =>
+    withCluster({}, async ({ cluster: { addresses } }) => {
+      await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
+      await client.createTopic("t");
+      const put = (words: string) =>
+        startCommand(`cli --addr ${addresses} put t ${words}`, { XDG_STATE_HOME: folder });
+      const idle = put("-");
+      await until("put has started", () =>
+        fs.globSync(`${folder}/**/*.jsonl`).some((path) => fs.statSync(path).size > 0));
+      idle.child.kill("SIGKILL");
+      await idle.code;
+      fs.writeFileSync(`${folder}/input`, "a\n");
+      assert.equal(await put(`-f ${folder}/input`).code, 0);
+      const again = put(`-f ${folder}/input --resume`);
+      assert.equal(await again.code, 1, again.text);
+    }, { nodes: 1 })
+  ));
