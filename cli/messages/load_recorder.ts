@@ -10,6 +10,7 @@
 
 import * as fs from "node:fs";
 import { uptime } from "node:os";
+import { dirname } from "node:path";
 import { crc32 } from "node:zlib";
 import { bootId } from "../../world/real/mod.ts";
 import {
@@ -154,6 +155,12 @@ export class LoadRecorder implements Disposable {
   /** Call it when nothing is left to resume. */
   remove(): void {
     this.#file?.remove();
+  }
+
+  /** Keeps the progress of a stream that has ended, in place of that of the topic's last one. */
+  keep(progress: Pick<Progress, "line" | "partitions">): void {
+    this.start({ ...progress, boot: null });
+    this.#write(({ path }) => fs.renameSync(path, `${dirname(path)}/ended.jsonl`));
   }
 
   [Symbol.dispose](): void {

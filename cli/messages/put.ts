@@ -35,7 +35,7 @@ import {
 } from "./followed_file.ts";
 import { ChangedInputError, InputChecksum, NO_CHECK } from "./input_checksum.ts";
 import { Load, type LoadOptions } from "./load.ts";
-import { currentBoot, LoadRecorder, START_BYTES, startOf } from "./load_recorder.ts";
+import { currentBoot, LoadRecorder, START_BYTES, startOf, STREAM } from "./load_recorder.ts";
 import type { LoadFailure } from "./partition_load.ts";
 import type { Progress } from "./progress_file.ts";
 import { Rejects } from "./rejects.ts";
@@ -144,12 +144,16 @@ class PutJob {
   }
 
   async load(input: Input, init: ProducerInit): Promise<void> {
-    const { isSingle, recorder } = this.#options;
+    const { flags, inputName, isSingle, recorder } = this.#options;
     const outcome = await this.#run(input, {
       earlier: recorder.earlier ?? this.#fresh(init),
       init,
     });
-    if (outcome.failure === null) return recorder.remove();
+    // If the export of a piped copy fails, its pipe ends like that of a complete one.
+    const mayBeCut = flags.json && inputName === STREAM && flags.progress === undefined;
+    if (outcome.failure === null) {
+      return mayBeCut ? recorder.keep(outcome.progress!) : recorder.remove();
+    }
     throw isSingle ? outcome.failure.error : this.#explain(outcome);
   }
 

@@ -237,3 +237,18 @@ Deno.test("A finished load of a file isn't resumed from the progress of an idle 
       assert.equal(await again.code, 1, again.text);
     }, { nodes: 1 })
   ));
+
+Deno.test("A piped copy is resumed after its export has ended early", () =>
+  inFolder((folder) =>
+    withCluster({}, async ({ cluster: { addresses } }) => {
+      await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
+      await client.createTopic("t");
+      for (const [count, flag] of [[2, ""], [3, " --resume"], [3, " --resume"]] as const) {
+        const words = `cli --addr ${addresses} put t --json -${flag}`;
+        const run = startCommand(words, { XDG_STATE_HOME: folder });
+        run.child.stdin.end('{"text":"a"}\n'.repeat(count));
+        assert.equal(await run.code, 0, run.text);
+        assert.equal((await client.offsets("t"))[0]!.lastStableOffset, count);
+      }
+    }, { nodes: 1 })
+  ));
