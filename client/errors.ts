@@ -195,6 +195,7 @@ brandErrors("walrus.client", {
   JobError,
   OffsetMismatchError,
   OffsetOutOfRangeError,
+  OpenTransactionError,
   OutcomeUnknownError,
   PartialProduceError,
   PartitionLostError,

@@ -15,6 +15,7 @@ if (false) {
     NodeNetwork,
     OffsetMismatchError,
     OffsetOutOfRangeError,
+    OpenTransactionError,
     OutcomeUnknownError,
     PartialProduceError,
     PartitionLostError,

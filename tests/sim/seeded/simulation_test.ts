@@ -27,7 +27,7 @@ const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
   briefCompaction: { swaps: 1 },
   bucket: { restores: 1 },
   compaction: { swaps: 1 },
-  corruption: { flipBit: 2, damageFile: 2, restoreOldFile: 2 },
+  corruption: { flipBit: 2, damageFile: 3, restoreOldFile: 2 },
   deletedRecords: { trimmed: 1 },
   failingSyncs: { "fail sync": 1 },
   forgottenFences: { "forget fence": 3 },
