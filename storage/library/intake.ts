@@ -297,11 +297,16 @@ export class Intake {
     if (tail.has(log.endOffset)) tail.copy(log.endOffset, batch, Infinity);
     if (hasPosition) topic.addPositionTo(batch);
     topic.isPositionInIntake = false;
-    const written = Promise.withResolvers<number>();
+    const written = Promise.withResolvers<void>();
     const { endPosition } = log;
-    topic.appendFor(written, batch);
-    const outcome = written.promise.then(() => {
+    // ⛔ Drop the entries within the commit. It may include a large append, and the next round can
+    // follow that one before a promise's callback runs. The tail would then have a gap.
+    const resolve = () => {
       tail.dropBefore(endOffset);
+      written.resolve();
+    };
+    topic.appendFor({ resolve, reject: written.reject }, batch);
+    const outcome = written.promise.then(() => {
       if (tail.endOffset === endOffset && !topic.isPositionInIntake) this.#topics.delete(topic);
     }, (error) => {
       topic.isPositionInIntake ||= hasPosition;

@@ -63,3 +63,18 @@ Deno.test("The intake raises the format version until it is closed", async () =>
   assert.deepEqual(versions(), [1, 1]);
   assert.deepEqual(drive.names().filter((name) => name.startsWith("intake")), []);
 });
+
+Deno.test("The intake takes a small append in the turn in which a large one is committed", async () => {
+  const { append, walrus } = await started();
+  await using _ = walrus;
+  const appendLarge = (topic: string) =>
+    walrus.appendForTopic(topic, new Uint8Array(INTAKE_LIMITS.appendBytesMax));
+  // The order of the callers depends on the time that a turn has taken, so try it several times.
+  for (let offset = 1; offset < 100; offset += 4) {
+    await append();
+    // One commit has that entry and both large ones. The caller of "other" runs first.
+    const later = appendLarge("other").then(() => Promise.all([append(), appendLarge("t")]));
+    assert.equal(await appendLarge("t"), offset + 1);
+    assert.deepEqual(await later, [offset + 2, offset + 3]);
+  }
+});
