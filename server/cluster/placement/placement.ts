@@ -110,12 +110,11 @@ export interface PlacerDeps {
   volumes: Pick<Volumes, "of">;
 }
 
-/**
- * Chooses the nodes of new segments, for topic creation, rollovers and recoveries. It keeps no
- * state.
- */
+/** Chooses the nodes of new segments, for topic creation, rollovers and recoveries. */
 export class Placer {
   readonly #deps: PlacerDeps;
+  /** The last call of {@link placeFirst}. `size` is the cluster's partition count at that time. */
+  #last = { name: "", size: 0, turn: 0, partitions: 0 };
 
   constructor(deps: PlacerDeps) {
     this.#deps = deps;
@@ -142,7 +141,11 @@ export class Placer {
       topic?: TopicInfo | undefined;
     },
   ): FirstNodes[] {
-    const { partitions: { size: turn } } = this.#deps.metadata();
+    // Topics that are created at once see the same size, and must not all get the same leader.
+    const { size } = this.#deps.metadata().partitions;
+    const last = this.#last;
+    const turn = size === last.size && name !== last.name ? last.turn + last.partitions : size;
+    this.#last = { name, size, turn, partitions };
     const nodes = this.#nodes();
     const { healthy } = nodes;
     const available = nodes.topology.leadersAmong(healthy);

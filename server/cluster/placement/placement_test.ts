@@ -131,3 +131,11 @@ Deno.test("placeReplicas() uses an impaired node only for its zone, and never as
   assert.deepEqual(place("abcd", [2]), [1, 3, 4]);
   assert.equal(place("aaabc", [4, 5]).filter((id) => id > 3).length, 1);
 });
+
+Deno.test("Placer.placeFirst() spreads the leaders of topics that are created at once", () => {
+  const { placer } = cluster("aaa");
+  const leaders = [..."tuvwxy"].map((name) =>
+    placer.placeFirst({ name, partitions: 1, replicationFactor: 1 })[0]!.leader
+  );
+  assert.deepEqual(leaders, [1, 2, 3, 1, 2, 3]);
+});
