@@ -40,6 +40,14 @@ export function hasStart(bytes: Uint8Array, { checksum, lengthBytes }: InputStar
   return bytes.length >= lengthBytes && crc32(bytes.subarray(0, lengthBytes)) === checksum;
 }
 
+/** Whether two paths name one regular file. {@link STREAM} as `other` means standard input. */
+export function isSameFile(path: string, other: string): boolean {
+  const [a, b] = [path, other === STREAM ? "/dev/stdin" : other].map((each) =>
+    fs.existsSync(each) ? fs.statSync(each, { bigint: true }) : null
+  );
+  return a?.isFile() === true && a.dev === b?.dev && a.ino === b.ino;
+}
+
 /** Changes with each start of the host. Without a boot id, it is the hour of the start. */
 export function currentBoot(): string {
   return bootId() || `${Math.floor((Date.now() / 1000 - uptime()) / 3600)}`;
@@ -83,7 +91,7 @@ export class LoadRecorder implements Disposable {
     const chosen = options.path ?? await chooseFile(folder, options);
     if (options.path !== undefined && fs.existsSync(options.path)) {
       // The file is replaced and removed, which would destroy the input or a device.
-      if (fs.realpathSync(options.path) === input || !fs.statSync(options.path).isFile()) {
+      if (isSameFile(options.path, input) || !fs.statSync(options.path).isFile()) {
         throw new UsageError("--progress must be a regular file, and not the input.");
       }
     }

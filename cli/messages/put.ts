@@ -89,7 +89,9 @@ export async function put(client: WalrusClient, options: PutOptions): Promise<vo
       ? "resume"
       : "new";
     const choice = { input: inputName, mode, path: flags.progress, peek, topic, warn } as const;
-    const rejects = flags.rejects === undefined ? null : new Rejects(flags.rejects, inputName);
+    const rejects = flags.rejects === undefined
+      ? null
+      : new Rejects(flags.rejects, [inputName, flags.progress]);
     using recorder = isSingle
       ? new LoadRecorder(null, null, warn)
       : await LoadRecorder.open({ ...choice, topicId: init.topicId });
@@ -336,7 +338,7 @@ class PutJob {
       });
     }
     const unknownCount = unconfirmedCountOf(progress);
-    const state = rejects?.count ? `are stored, or saved in ${rejects.path}` : "are stored";
+    const state = rejects === null ? "are stored" : `are stored, or saved in ${rejects.path}`;
     const isAhead = progress.partitions.some(({ doneLine }) => doneLine > progress.line);
     const facts = [
       progress.line > 0 &&

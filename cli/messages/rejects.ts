@@ -9,16 +9,19 @@ import { isUtf8 } from "node:buffer";
 import * as fs from "node:fs";
 import { systemReason, UsageError } from "../common/mod.ts";
 import { LoadError } from "./load.ts";
+import { isSameFile } from "./load_recorder.ts";
 import type { LoadFailure } from "./partition_load.ts";
 
 /** Appends to the file, so that a resumed load keeps the earlier lines. */
 export class Rejects {
   count = 0;
 
-  /** @param input The input's real path. @throws {UsageError | LoadError} */
-  constructor(readonly path: string, input: string) {
+  /** @param others The input and the progress file. @throws {UsageError | LoadError} */
+  constructor(readonly path: string, others: readonly (string | undefined)[]) {
     this.#append("");
-    if (fs.realpathSync(path) === input) throw new UsageError("--rejects must not be the input.");
+    if (others.some((other) => other !== undefined && isSameFile(path, other))) {
+      throw new UsageError("--rejects must not be the input or the progress file.");
+    }
   }
 
   /** @throws {LoadError} */

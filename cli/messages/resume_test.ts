@@ -183,6 +183,27 @@ Deno.test("put --progress overwrites neither the input nor a special file", () =
     }
   }));
 
+Deno.test("put --rejects is neither the input, under any name, nor the progress file", () =>
+  withCli(async ({ cli, client, progress }) => {
+    await client.createTopic("t");
+    await cli("put t", "a\n");
+    fs.linkSync(`${dirname(progress)}/input`, `${progress}.link`);
+    for (const path of [`${progress}.link`, progress]) {
+      const { error } = await cli(`put t --rejects ${path}`, "a\n");
+      assert.match(error, /must not be the input or the progress file/);
+    }
+  }));
+
+Deno.test("A resumed load doesn't call the rejected lines of an earlier run stored", () =>
+  withCli(async ({ cli, client, progress }) => {
+    await client.createTopic("t");
+    const input = linesOf(["{", { text: "a" }, '{"text":"b","partition":7}']);
+    for (const flag of ["--restart", "--resume"]) {
+      const { error } = await cli(`put t --json --rejects ${progress}.rejects ${flag}`, input);
+      assert.match(error, /Lines 1 to 2 are stored, or saved in/);
+    }
+  }));
+
 Deno.test("An export is in partition order, and an import asks before it splits keys", () =>
   withCli(async ({ cli, client }) => {
     await client.createTopic("source", { partitions: 40 });
