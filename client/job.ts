@@ -7,6 +7,7 @@
 import { JobError } from "./errors.ts";
 import { JOB } from "./signatures.ts";
 import { type MessageJson, messageOfJson, ReceivedMessage } from "./received_message.ts";
+import { shortReason } from "../wire/failure_reason.ts";
 
 /**
  * A message that this worker has acquired. No other worker receives it while this worker holds the
@@ -88,8 +89,6 @@ export type Decider = "program" | "autoAccept" | "timeLimit" | "worker";
 
 /** The result of a processed job. */
 export const ACCEPTED: JobResult = { kind: "accepted", action: "accept", fields: {} };
-/** Nodes truncate a reason to this length. */
-const REASON_CHARS_MAX = 200;
 
 /** The worker's internal state for an acquired job. */
 export class AcquiredJob {
@@ -171,7 +170,7 @@ export function releasedResult(
   // Round up, because a jittered delay can be fractional and nodes accept only integers.
   const fields = {
     delayMs: delayMs && Math.ceil(Math.max(0, delayMs)),
-    reason: reason?.slice(0, REASON_CHARS_MAX),
+    reason: shortReason(reason),
     ...!started && { started },
   };
   return { kind: started ? "released" : "returned", action: "release", fields };
@@ -206,7 +205,7 @@ class HandlerJob extends ReceivedMessage implements Job {
   readonly reject: Job["reject"] = (...values) => {
     JOB.reject.validate(values);
     const [reason] = values;
-    const fields = { reason: reason?.slice(0, REASON_CHARS_MAX) };
+    const fields = { reason: shortReason(reason) };
     return this.#taken.decide({ kind: "rejected", action: "reject", fields });
   };
 }

@@ -20,6 +20,8 @@ import { retry, type RetryOptions } from "./retry.ts";
 
 /** Interval between two reports of a lasting failure. */
 const REPORT_INTERVAL_MS = 60_000;
+/** Approximate maximum number of errors that one reason describes. */
+const CAUSES_MAX = 10;
 
 /**
  * What a loop is doing. It is in a start phase until a node has served its first poll or acquire.
@@ -125,7 +127,7 @@ export class LoopErrors {
 /** The default of `onError`. */
 export function warn({ cause, message }: Error): void {
   // deno-lint-ignore no-console
-  console.warn(`Walrus: ${message}`, ...cause instanceof Error ? [cause] : []);
+  console.warn(`Walrus: ${message}`, ...typeof cause === "object" && cause !== null ? [cause] : []);
 }
 
 /** Describes a failed handler of `each()`. The error also has the first message's position. */
@@ -143,15 +145,34 @@ export function handlerError(
 }
 
 /**
- * Converts a thrown value to a string. A handler can throw anything, including objects without
- * `toString`.
+ * Describes a thrown value with its code and its causes. A handler can throw anything, including
+ * objects without `toString`.
  */
 export function reasonOf(thrown: unknown): string {
   try {
-    return String(thrown);
+    return describe(thrown, new Set());
   } catch {
     return "the handler threw a value that can't be converted to a string";
   }
+}
+
+function describe(thrown: unknown, seen: Set<unknown>): string {
+  if (typeof thrown !== "object" || thrown === null) return String(thrown);
+  seen.add(thrown);
+  const { cause, code, errors, message, status } = thrown as Record<string, unknown>;
+  let text = String(thrown);
+  if (text.includes("[object Object]")) {
+    text = typeof message === "string" && message !== "" ? message : JSON.stringify(thrown);
+  }
+  const codes = [code, status].filter((each) =>
+    ["string", "number"].includes(typeof each) && !text.includes(`${each}`)
+  );
+  if (codes.length > 0) text += ` (${codes.join(", ")})`;
+  const causes = [cause, ...Array.isArray(errors) ? errors : []]
+    .filter((each) => each !== undefined && each !== null && !seen.has(each))
+    .slice(0, Math.max(0, CAUSES_MAX - seen.size));
+  const texts = new Set(causes.map((each) => describe(each, seen)));
+  return texts.size === 0 ? text : `${text}; caused by ${[...texts].join("; ")}`;
 }
 
 /** Describes messages that were deleted before they were read. */

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { SimClock } from "../tests/sim/world/mod.ts";
 import { errorOfProblem } from "./http_transport.ts";
-import { isRetriedIn, LoopErrors } from "./loop_errors.ts";
+import { isRetriedIn, LoopErrors, reasonOf } from "./loop_errors.ts";
+import { shortReason } from "../wire/failure_reason.ts";
 
 Deno.test("isRetriedIn() fails on setup errors at the start, and retries them later", () => {
   const phases = ["consumerStart", "workerStart", "running", "transaction"] as const;
@@ -35,4 +36,26 @@ Deno.test("LoopErrors is silent in a failover, and reports each outage once a mi
     await clock.settle(Promise.all(requests), { maxMs: 200_000 });
     assert.equal(reports.splice(0).length, count);
   }
+});
+
+Deno.test("reasonOf() names causes and codes, and a long reason keeps its end", () => {
+  const refused = Object.assign(new Error("connect failed"), { code: "ECONNREFUSED" });
+  const circular = new Error("again");
+  circular.cause = circular;
+  const rows = [
+    [
+      new TypeError("fetch failed", { cause: refused }),
+      "TypeError: fetch failed; caused by Error: connect failed (ECONNREFUSED)",
+    ],
+    [new AggregateError([new Error("a"), "b"]), "AggregateError; caused by Error: a; b"],
+    [{ status: 402, message: "card declined" }, "card declined (402)"],
+    [{ id: 7 }, '{"id":7}'],
+    [circular, "Error: again"],
+    [null, "null"],
+  ] as const;
+  for (const [thrown, reason] of rows) assert.equal(reasonOf(thrown), reason);
+  assert.match(
+    shortReason(`select ${"x".repeat(500)}: deadlock`)!,
+    /^select x{92}…x{90}: deadlock$/,
+  );
 });

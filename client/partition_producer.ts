@@ -65,6 +65,8 @@ export interface PartitionProducerOptions {
   readonly topic: string;
   readonly partition: number;
   readonly producerId: bigint;
+  /** The topic's limit. After a lost response, a batch that exceeds it could not be split. */
+  readonly batchBytesMax?: number | null | undefined;
   /** Whether a rejected record fails all later ones. Default: they are sent. */
   readonly stopsAtFailure?: boolean;
   /** With `stopsAtFailure`: whether it goes on after an error for which {@link rejectsRecord}. */
@@ -172,7 +174,7 @@ export class PartitionProducer {
   /**
    * A single addition may be larger. It falls if a node or a proxy rejects a batch as too large.
    */
-  #batchBytesMax = REQUEST_BYTES_MAX;
+  #batchBytesMax: number;
   /** The size of the last batch that was sent, as an estimate for the next. */
   #expectedBytes = 0;
   /** Whether a batch that has its sequence numbers has failed. A later one would fail too. */
@@ -186,6 +188,7 @@ export class PartitionProducer {
   constructor(options: PartitionProducerOptions) {
     const { producerId, unconfirmed } = options;
     this.#options = options;
+    this.#batchBytesMax = Math.min(REQUEST_BYTES_MAX, options.batchBytesMax ?? Infinity);
     this.#topicGroup = partitionOfKey(Buffer.from(options.topic), TOPIC_GROUPS);
     this.#fixedCounts = [...unconfirmed?.counts ?? []];
     this.#next = unconfirmed?.producer ?? { producerId, producerEpoch: 0, baseSequence: 0 };
@@ -341,8 +344,7 @@ export class PartitionProducer {
     const isAbsent = head.unknown instanceof EarlierAttemptError &&
       this.#options.unconfirmed!.isAbsent;
     if (isAbsent && rejectsRecord(error)) head.unknown = null;
-    // A write that a full disk has rejected can survive a crash of the node.
-    if (head.unknown !== null || code === "diskFull") this.#failedBatches = this.unconfirmed;
+    if (head.unknown !== null) this.#failedBatches = this.unconfirmed;
     this.#bumpEpoch();
     if (head.unknown !== null) {
       const text = `${error.message.replace(/\.?$/, ".")} ${head.unknown.message}`;

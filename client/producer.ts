@@ -37,8 +37,10 @@ export interface ProducerInit {
   readonly producerId: string;
   readonly topicId: string;
   readonly hasConnectionQuota: boolean;
-  /** A node of 0.7.0 omits this field and the next. */
+  /** A node of 0.7.0 omits this field and the next three. */
   readonly isCompacted?: boolean;
+  readonly batchBytesMax?: number | null;
+  readonly retentionMs?: number | null;
   /** The partition counts that a compacted topic has had before. */
   readonly earlierCounts?: readonly number[];
   readonly partitionCount: number;
@@ -124,6 +126,7 @@ export class Producer {
       routed: explicitPartition === null ? records : [],
     };
     await this.#whilePending(call, (init, resolve: (value: void) => void) => {
+      this.#validateDelays(records, init);
       let pending = records.length;
       const targets = new Map<number, { producer: PartitionProducer; waiter: IndexedWaiter }>();
       const targetOf = (partition: number) => {
@@ -165,7 +168,7 @@ export class Producer {
       lengthBytes += recordBytesMax(fields);
       hasHeaders ||= fields.length > 2;
     }
-    if (hasHeaders) validateHeaders(records, this.#deps.clock.wallMs());
+    if (hasHeaders) validateHeaders(records, { dateMs: this.#deps.clock.wallMs() });
     if (records.length === 0) {
       throw new InvalidRequestError(`The batch for ${name} is empty: pass at least one message.`);
     }
@@ -177,11 +180,21 @@ export class Producer {
     return lengthBytes;
   }
 
+  /** @throws {ServerError} if the topic would delete a delayed job before it is due. */
+  #validateDelays(records: readonly NewRecord[], { retentionMs = null }: ProducerInit): void {
+    if (retentionMs === null) return;
+    for (const record of records) {
+      if (record.fields.length === 2) continue;
+      validateHeaders([record], { dateMs: this.#deps.clock.wallMs(), retentionMs });
+    }
+  }
+
   #append(name: string, records: readonly NewRecord[]): Promise<MessagePosition> {
     const { partition: explicitPartition, topic } = parseTopicPartition(name);
     const lengthBytes = this.#measure(name, records);
     const call = { topic, count: 1, routed: explicitPartition === null ? records : [] };
     return this.#whilePending(call, (init, resolve, reject) => {
+      this.#validateDelays(records, init);
       const partition = explicitPartition ?? this.#choosePartition(records, lengthBytes, init);
       const onSettled = (_count: number, result: number | Error) =>
         typeof result === "number" ? resolve({ partition, offset: result }) : reject(result);
@@ -222,7 +235,11 @@ export class Producer {
     let producer = this.#partitions.get(key);
     if (producer === undefined) {
       const options = { sender: this.#sender, retry: this.#deps, topic, partition };
-      producer = new PartitionProducer({ ...options, producerId: BigInt(init.producerId) });
+      producer = new PartitionProducer({
+        ...options,
+        batchBytesMax: init.batchBytesMax,
+        producerId: BigInt(init.producerId),
+      });
       this.#partitions.set(key, producer);
     }
     producer.leader = init.leaders[partition] ?? null;

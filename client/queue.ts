@@ -35,6 +35,8 @@ import { reasonOf } from "./loop_errors.ts";
 import { type JobFailure, QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "./running_workers.ts";
 import { QUEUE } from "./signatures.ts";
+import { redriveAll } from "./redrive_all.ts";
+import type { MessagePosition } from "./message_types.ts";
 
 const CONCURRENCY_MAX = 10_000;
 /** Maximum timer delay. The runtime fires longer timers immediately. */
@@ -242,6 +244,39 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
+   * Cancels a job in this queue. It is never delivered, and doesn't become a dead letter.
+   *
+   * @param job The position that `produce()` has returned.
+   * @returns `false` if the job is not pending: it is done, cancelled or dead-lettered.
+   * @throws {ServerError} if a worker holds the job, or the queue doesn't exist.
+   */
+  async cancel(job: MessagePosition): Promise<boolean> {
+    QUEUE.cancel.validate(arguments);
+    return await this.#actOn(job, "cancel");
+  }
+
+  /**
+   * Ends the delay or the backoff of a job in this queue.
+   *
+   * @returns `false` as for {@link cancel}.
+   * @throws {ServerError} if the queue doesn't exist.
+   */
+  async runNow(job: MessagePosition): Promise<boolean> {
+    QUEUE.runNow.validate(arguments);
+    return await this.#actOn(job, "run");
+  }
+
+  async #actOn({ offset, partition }: MessagePosition, action: "cancel" | "run"): Promise<boolean> {
+    try {
+      await this.#deps.http(`POST ${this.#requests.path(["jobs", partition, offset, action])}`);
+      return true;
+    } catch (error) {
+      if (error instanceof ServerError && error.code === "leaseLost") return false;
+      throw error;
+    }
+  }
+
+  /**
    * Resets the queue's offset. Earlier messages count as acknowledged, later ones become available,
    * and all leases are revoked.
    *
@@ -314,7 +349,9 @@ export class Queue implements AsyncIterable<Job> {
    */
   async redriveAll(): Promise<RedriveResult> {
     QUEUE.redriveAll.validate(arguments);
-    return await this.#deps.http(`POST ${this.#requests.path(["redrive"])}`);
+    return await redriveAll((before) =>
+      this.#deps.http(`POST ${this.#requests.path(["redrive"], { before })}`)
+    );
   }
 
   async #hasDeadLetters(): Promise<boolean> {

@@ -78,6 +78,10 @@ const deadLetter = rule(
   "a dead letter",
   (value) => isRecord(value) && Number.isInteger(value.deadLetterOffset),
 );
+const job = rule(
+  "a job's position",
+  (value) => isRecord(value) && Number.isInteger(value.partition) && Number.isInteger(value.offset),
+);
 const seekPosition = rule(
   '"earliest", "latest", an offset or a Date',
   (value) => isPosition(value) || value instanceof Date,
@@ -239,6 +243,8 @@ export const QUEUE = {
     options: optionsOf<JobBatchOptions>({ maxMessages: is.any, maxWaitMs: atLeast(0) }),
   }),
   alterRetry: new Signature("alterRetry({ attempts, backoffMs, maxBackoffMs })", { retry }),
+  cancel: new Signature("cancel({ partition, offset })", { job }),
+  runNow: new Signature("runNow({ partition, offset })", { job }),
   purge: new Signature("purge()", {}),
   seek: new Signature('seek("earliest", { partition, dryRun })', {
     to: seekPosition,

@@ -31,7 +31,11 @@ export interface TopicSummary {
 }
 
 /** Sends a request, and retries it while the cluster is unavailable. */
-export type Send = <T>(request: HttpRequest, body?: unknown) => Promise<T>;
+export type Send = <T>(
+  request: HttpRequest,
+  body?: unknown,
+  options?: { headers: Record<string, string> },
+) => Promise<T>;
 
 /** See `WalrusClient.createTopic`. */
 export async function createTopic(send: Send, name: string, options: TopicOptions): Promise<void> {
@@ -66,9 +70,10 @@ export async function deleteTopic(send: Send, name: string): Promise<void> {
   try {
     // ⛔ With the id, a retry can't delete a topic that was created meanwhile.
     const { id } = await send<{ id: string }>(`GET ${pathOf(name)}`);
-    await send(`DELETE ${pathOf(name)}?id=${id}`);
+    await send(`DELETE ${pathOf(name)}`, undefined, { headers: { "if-match": id } });
   } catch (error) {
-    if (!(error instanceof UnknownTopicError)) throw error;
+    const isReplaced = error instanceof ServerError && error.code === "changed";
+    if (!isReplaced && !(error instanceof UnknownTopicError)) throw error;
   }
 }
 

@@ -60,6 +60,7 @@ function Login({ onChanged }: { onChanged: () => void }): JSX.Element {
     if (session.error === null) void session.refresh();
   });
   const [isLoggingIn, setLoggingIn] = useState(false);
+  const [isLogOutUnrecorded, setLogOutUnrecorded] = useState(false);
   const { expiresAt, method, signOnUrl = null, user = null } = session.value ?? {};
   const hadUser = useRef(false);
   hadUser.current ||= user !== null;
@@ -72,8 +73,13 @@ function Login({ onChanged }: { onChanged: () => void }): JSX.Element {
     if (!isSignedOn && lastEndMs.current <= Date.now() && signOnUrl !== null) signOn(signOnUrl);
     lastEndMs.current = signOnEndMs;
   }, [signOnEndMs]);
-  if (isLoggingIn || session.value?.mustLogIn || session.error?.status === 401) {
-    return <LoginPage hasEnded={hadUser.current} onLoggedIn={onChanged} signOnUrl={signOnUrl} />;
+  const mustLogIn = session.value?.mustLogIn || session.error?.status === 401;
+  const hasEnded = hadUser.current && user === null;
+  if (isLoggingIn || mustLogIn || hasEnded) {
+    const ending = !hasEnded ? null : isLogOutUnrecorded ? "inThisBrowser" : "elsewhere";
+    return (
+      <LoginPage ending={ending} isOptional={!mustLogIn} onDone={onChanged} signOnUrl={signOnUrl} />
+    );
   }
   // Pages depend on the ACLs.
   if (session.value === null && session.error === null) return <Loading what="the console" />;
@@ -83,6 +89,7 @@ function Login({ onChanged }: { onChanged: () => void }): JSX.Element {
       onChanged();
     } catch (error) {
       // A node without a quorum responds with an error, but clears the cookie.
+      setLogOutUnrecorded(true);
       void session.refresh();
       throw error;
     }
@@ -102,9 +109,11 @@ function Pages(
   const { path: [section = "topics", name, subpath = ""] } = useRoute();
   const session = useContext(SessionContext);
   const [history] = useState(() => new History());
-  const cluster = usePolled<Cluster>(apiPath(["cluster"]), CLUSTER_REFRESH_MS);
-  useClusterHistory(history, cluster.value);
   const { acls = [], user = null } = session ?? {};
+  // Each refused poll would count as an authorization error of this client.
+  const isPolled = session === null || section === "cluster" || mayOf(acls)("describe", "cluster");
+  const cluster = usePolled<Cluster>(isPolled ? apiPath(["cluster"]) : null, CLUSTER_REFRESH_MS);
+  useClusterHistory(history, cluster.value);
   const isSuperuser = mayOf(acls)("alter", "cluster");
   // Offer a login to anonymous users with limited access, because the node doesn't ask them to log
   // in. A cluster without users has no login.

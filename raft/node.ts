@@ -374,12 +374,18 @@ export class RaftNode {
    * Proposes a command of at most 1 MiB. The caller must not modify it afterwards. Resolves with
    * the state machine's result once the command is applied on this node.
    *
+   * @param options `check` is called once all earlier entries are applied, directly before the
+   * append. So it sees the state that the command will be applied to. If it throws, nothing is
+   * appended, and the call rejects with that error. Later proposals wait for it.
    * @throws {NotRaftLeaderError} the command was not appended
    * @throws {ProposalDroppedError} the command will never be committed
    * @throws {OutcomeUnknownError} the call timed out, or the node stopped
    * @throws {BusyError | CommandTooLargeError} the command was not appended
    */
-  propose(command: Uint8Array, options: WaitOptions): Promise<Applied> {
+  propose(
+    command: Uint8Array,
+    options: WaitOptions & { check?: (() => void) | undefined },
+  ): Promise<Applied> {
     return new Promise((resolve, reject) => {
       this.#requireLeader();
       if (command.length > MAX_COMMAND_BYTES) {
@@ -391,7 +397,7 @@ export class RaftNode {
         throw busy(`${MAX_WAITING_PROPOSALS} proposals are pending`);
       }
       const deadlineMs = this.#deadline(options);
-      this.#queue.push({ command, deadlineMs, resolve, reject });
+      this.#queue.push({ command, check: options.check, deadlineMs, resolve, reject });
       this.#schedule();
     });
   }
@@ -641,7 +647,7 @@ export class RaftNode {
     if (this.#stopped) return;
     const nowMs = this.#options.clock.nowMs();
     this.#guard(() => {
-      this.#proposeQueued();
+      this.#proposeQueued(nowMs);
       this.#reads.sendRequests(this.#core);
       for (let ready = this.#core.takeReady(); ready !== null; ready = this.#core.takeReady()) {
         this.#handle(ready);
@@ -651,13 +657,39 @@ export class RaftNode {
       this.#contact.onProgress(this.#core, nowMs);
       this.#reads.sendRequests(this.#core);
       this.#conditions.check();
+      if (this.#queue.length > 0 && this.#isAllApplied) this.#schedule();
     });
     this.#maybeReport();
   }
 
-  #proposeQueued(): void {
-    if (this.#queue.length === 0) return;
-    const queue = this.#queue.splice(0);
+  get #isAllApplied(): boolean {
+    const { log } = this.#core.state;
+    return log.applied === log.lastIndex;
+  }
+
+  /** Takes the queued proposals up to the first one whose check must wait or fails. */
+  #takeAdmitted(nowMs: number): QueuedProposal[] {
+    const queue = this.#queue;
+    if (this.#core.role !== "leader") return queue.splice(0);
+    const { check, deadlineMs, reject } = queue[0]!;
+    if (check !== undefined) {
+      if (!this.#isAllApplied && nowMs < deadlineMs) return [];
+      try {
+        if (!this.#isAllApplied) throw busy("earlier proposals are not applied yet");
+        check();
+      } catch (error) {
+        queue.shift();
+        reject(error as Error);
+        return [];
+      }
+    }
+    const end = queue.findIndex((each, index) => index > 0 && each.check !== undefined);
+    return queue.splice(0, end < 0 ? queue.length : end);
+  }
+
+  #proposeQueued(nowMs: number): void {
+    const queue = this.#queue.length === 0 ? [] : this.#takeAdmitted(nowMs);
+    if (queue.length === 0) return;
     // Copy the commands. The log retains them for a long time, and a view would pin its entire
     // underlying buffer.
     const proposal = this.#core.propose(copyToSharedBuffer(queue.map(({ command }) => command)));

@@ -25,6 +25,7 @@ export interface Applied {
 /** A proposal that was not passed to the core yet. */
 export interface QueuedProposal extends Waiter<Applied> {
   readonly command: Uint8Array;
+  readonly check?: (() => void) | undefined;
 }
 
 /** Pending proposals, by the index of their entry. */

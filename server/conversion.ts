@@ -33,6 +33,7 @@ import {
   type NodeInfo,
   nodesWithout,
   serveMetadata,
+  type TopicIds,
 } from "./metadata/mod.ts";
 import { nodesReport } from "./reports/nodes_report.ts";
 import type { Peers, RpcDispatcher } from "./rpc/mod.ts";
@@ -51,6 +52,7 @@ export interface ConversionDeps {
   readonly machine: MetadataMachine;
   readonly raft: RaftNode;
   readonly peers: Peers;
+  readonly topicIds: TopicIds;
   readonly dispatcher: RpcDispatcher;
   readonly self: NodeInfo;
   /** The addresses in `--join`. */

@@ -59,6 +59,7 @@ import {
   MetadataMachine,
   type NodeInfo,
   removedText,
+  TopicIds,
 } from "./metadata/mod.ts";
 import {
   type Hello,
@@ -676,6 +677,7 @@ export class RunningNode implements Node {
       machine: this.#machine,
       raft,
       peers,
+      topicIds: new TopicIds(this.#identity!.clusterId!),
       dispatcher: this.#dispatcher,
       self,
       members: membersOf(this.#config),

@@ -13,7 +13,7 @@ Deno.test("parseDeliverAfter() reads timestamps as Temporal does", () => {
   fc.assert(
     fc.property(fc.tuple(...parts), (chosen) => {
       const text = chosen.join("");
-      const actual = parseDeliverAfter(new TextEncoder().encode(text), 2e12);
+      const actual = parseDeliverAfter(new TextEncoder().encode(text), { dateMs: 2e12 });
       let expected: number | "invalid" = "invalid";
       try {
         const instant = Temporal.Instant.from(text);

@@ -98,7 +98,6 @@ class BucketChecks {
     const others: Record<string, Check> = {
       "HEAD and GET of a missing object": () => this.#checkMissing(),
       "overwrite an object, and write an empty one": () => this.#checkOverwrite(),
-      "names that differ in case": () => this.#checkCase(),
       "conditional create": () => this.#checkCreateOnly(),
       "clock skew": () => this.#checkClock(),
       "delete an object": () => this.#checkDelete(),
@@ -152,14 +151,6 @@ class BucketChecks {
     for (const bytes of [patternOf(20), patternOf(10), patternOf(0)]) {
       await this.#verifyObject(await this.#put("overwritten", bytes), bytes);
     }
-  }
-
-  async #checkCase(): ReturnType<Check> {
-    if (await this.#store.head(this.#nameOf(SMALL_OBJECT_NAME.toUpperCase())) === null) return;
-    return {
-      text: "the bucket ignores case, so two topics such as Orders and orders stop the backup",
-      advice: "Use a file system that respects case, or avoid such names",
-    };
   }
 
   async #checkCreateOnly(): ReturnType<Check> {

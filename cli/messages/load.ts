@@ -132,7 +132,9 @@ export class Load {
     const earlierCounts = isPinned ? null : earlierCountsOf(fields, this.#init);
     const record = { fields, timestampMs, earlierCounts };
     const lengthBytes = recordBytesMax(fields);
-    if (fields.length > 2) validateHeaders([record], this.#nowMs);
+    if (fields.length > 2) {
+      validateHeaders([record], { dateMs: this.#nowMs, retentionMs: this.#init.retentionMs });
+    }
     if (key === null && this.#init.isCompacted) {
       throw new FailureError(`${this.#options.topic} is compacted, so each message needs a key`);
     }
@@ -338,6 +340,7 @@ export class Load {
       ...this.#options,
       sender: this.#sender,
       producerId: BigInt(this.#init.producerId),
+      batchBytesMax: this.#init.batchBytesMax,
       ready: this.#verified.promise,
       skipsRejected: onRejected !== null,
       onRejected: onRejected ?? (() => {}),

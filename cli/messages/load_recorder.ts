@@ -202,6 +202,8 @@ async function chooseFile(
   const all = listLoads(folder);
   const own = all.filter(({ progress }) => progress.input === input && input !== STREAM);
   const exact = own.find(({ progress }) => progress.topicId === topicId);
+  // A log whose topic was re-created is refused, because the new topic may have some of its lines.
+  if (mode === "continue") return (exact ?? own.find(({ path }) => !isRunning(path)))?.path;
   if (exact !== undefined || mode !== "resume") return exact?.path;
   // A load that has read nothing would match any input, also one whose load has finished.
   const others = all.filter(({ progress }) =>

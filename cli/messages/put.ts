@@ -192,8 +192,8 @@ class PutJob {
       const error = outcome.failure?.error;
       if (error === interrupted && unconfirmedCountOf(outcome.progress) === 0) return;
       wasTruncated = error instanceof TruncatedError;
-      // `copytruncate` copies the file and truncates it later. The lines between those two steps may
-      // be stored, although the copy ends before them.
+      // `copytruncate` copies the file and truncates it later. The lines between those two steps
+      // may be stored, although the copy ends before them.
       const isShortCopy = error instanceof ChangedInputError && file.changedMs > 0 &&
         earlier.inode === inodeOf(logPath) && earlier.line === earlier.check.lastLine;
       if (error !== undefined && !wasTruncated && !isShortCopy) throw this.#explain(outcome);

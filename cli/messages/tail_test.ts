@@ -73,7 +73,7 @@ Deno.test("Each command that accepts --json prints JSON", () =>
       "groups delete --pattern none",
       "groups delete g",
       "nodes expect 1",
-      "damage accept",
+      "damage accept --all",
       "topics delete t",
     ];
     for (const command of commands) {

@@ -63,7 +63,7 @@ export function makeRestoreCommand(
         .conflicts(["bucket", "at", "cluster", "json", "download", "topic", "as", "consumers"]),
     )
     .option("--yes", "with --from-dir, don't ask for confirmation")
-    .option("--allow-anonymous", "with --from-dir or --as, accept a cluster without logins")
+    .option("--allow-anonymous", "accept a cluster without logins")
     .option("--dry-run", "only show what would be restored")
     .option("--json", "with --dry-run, print JSON")
     .option(
@@ -109,9 +109,6 @@ export function makeRestoreCommand(
     }
     if (flags.as === undefined && command.getOptionValueSource("addr") === "cli") {
       throw new UsageError("--addr requires --topic <name> --as <new name>.");
-    }
-    if (flags.as === undefined && flags.allowAnonymous) {
-      throw new UsageError("--allow-anonymous requires --from-dir <path> or --as <name>.");
     }
     if (flags.as === undefined && flags.consumers !== undefined) {
       throw new UsageError("--consumers and --no-consumers require --as <name>.");

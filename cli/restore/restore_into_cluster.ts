@@ -58,11 +58,12 @@ export async function restoreIntoCluster(
   const { clusterId: runningId } = await client.http<LocalNode>("GET /v1/node");
   return await withPlan({ ...flags, runningId }, deps, async (plan) => {
     output.out([restorePointLine(plan), ...warningsOf(plan)].join(""));
-    const { logins: { hadPassword, mayHaveHadUsers }, partitions } = plan;
-    const isProtected = (hadPassword || mayHaveHadUsers) && !flags.allowAnonymous;
+    const { logins: { hadPassword, isUnknown, mayHaveHadUsers }, partitions } = plan;
+    const isProtected = (hadPassword || mayHaveHadUsers || isUnknown) && !flags.allowAnonymous;
     if (isProtected && (await client.http<Session>("GET /v1/session")).isClusterOpen) {
+      const verb = isUnknown ? "may be" : "is";
       throw new FailureError(
-        "The backup is of a cluster with logins, but anybody can read this cluster. " +
+        `The backup ${verb} of a cluster with logins, but anybody can read this cluster. ` +
           "First run walrus cli users add, or pass --allow-anonymous.",
       );
     }

@@ -52,12 +52,21 @@ export async function restoreIntoDirectory(
   const { output } = deps;
   const startMs = performance.now();
   await prepareDataDirectory(dataDir, []);
-  return await withPlan(flags, deps, async (fullPlan) => {
+  return await withPlan(flags, deps, async (found) => {
+    const isUnknown = found.logins.isUnknown === true && !flags.allowAnonymous;
+    const fullPlan = { ...found, logins: { ...found.logins, isUnknown } };
     const disk = await openDisk({ directory: dataDir });
     try {
       await requireEmpty(disk);
       output.out([restorePointLine(fullPlan), ...warningsOf(fullPlan)].join(""));
-      if (needsLock(fullPlan)) output.out(`NOTE Users were added only later. ${LOCK_TEXT}\n`);
+      if (isUnknown) {
+        output.out(
+          `NOTE This backup doesn't record whether its cluster had a password. ${LOCK_TEXT} ` +
+            "If it had none, restore with --allow-anonymous.\n",
+        );
+      } else if (needsLock(fullPlan)) {
+        output.out(`NOTE Users were added only later. ${LOCK_TEXT}\n`);
+      }
       const { download } = flags;
       const plan = await planDownload(fullPlan, { dataDir, disk, download, output });
       const world = { disk, clock: new RealClock(), random: new RealRandom(), crc32c: disk.crc32c };

@@ -220,7 +220,7 @@ function removeNodeCommand(deps: ShellDeps): Command {
       if (flags.acceptLoss) {
         printText(
           deps.output,
-          `If it has the only copy of sealed segments, give them up with: ${deps.prefix}damage accept\n`,
+          `If it has the only copy of sealed segments, give them up with: ${deps.prefix}damage accept --all\n`,
         );
       }
       printText(deps.output, SECRET_ROTATION_NOTE);

@@ -47,6 +47,7 @@ function topic(name: string, more: Partial<Topic> = {}): Topic {
     offloadedBytes: 0,
     name,
     id: "",
+    version: "",
     partitionCount: 1,
     leaders: [1],
     replicationFactor: 3,

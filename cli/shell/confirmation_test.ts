@@ -89,11 +89,14 @@ Deno.test("walrus cli applies what its prompt showed, or nothing", async () => {
     await questionOf(client, line, produce);
     assert.equal((await client.http<Queue>("GET /v1/topics/t/queues/q")).available, 3, line);
   }
-  for (const line of ["purge t q", "seek t q --to 0", "discard t q", "delete t q"]) {
+  for (const line of ["purge t q", "seek t q --to 0", "discard t q --all", "delete t q"]) {
     await refused(`queues ${line}`, async () => {
       await client.http("DELETE /v1/topics/t/queues/q");
       await questionOf(client, "queues set t q");
     });
+  }
+  for (const line of ["queues discard t q", "queues redrive t q", "damage accept --yes"]) {
+    await assert.rejects(questionOf(client, line), /or --all/);
   }
   const commit = (offset: number) => client.http("POST /v1/groups/g/reset", { topic: "t", offset });
   await commit(1);

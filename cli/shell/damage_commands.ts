@@ -18,11 +18,13 @@ import type { Damage } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import {
+  type AllFlag,
   type NounFlags,
   printOk,
   printTable,
   printText,
   requireConfirmation,
+  requireOneOrAll,
   shellCommand,
   type ShellDeps,
   type YesFlag,
@@ -45,7 +47,7 @@ export function damageCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "damage",
     summary: "List messages that have no intact copy.",
-    examples: ["damage list", "damage accept"],
+    examples: ["damage list", "damage accept --all"],
   }).option("--json", "print JSON")
     .addDescribeCommand({
       summary: "Show the damage of one topic.",
@@ -66,10 +68,13 @@ function acceptCommand(deps: ShellDeps): Command {
     summary: "Give up those messages. This can't be undone.",
     note: "Shows the loss, and asks. Without a terminal, it requires --yes.\n" +
       "Consumers then skip the lost offsets. All other messages are retained.",
-    examples: ["damage accept", "damage accept logs --yes"],
+    examples: ["damage accept --all", "damage accept logs --yes"],
   }).argument("[topic]", "only this topic")
+    .option("--all", "all topics")
     .option("-y, --yes", "don't prompt for confirmation")
-    .clientAction(async (client, topic: string | undefined, { yes }: YesFlag) => {
+    .clientAction(async (client, topic: string | undefined, flags: AllFlag & YesFlag) => {
+      const { yes } = flags;
+      requireOneOrAll(topic, flags, "a topic");
       const awaitLost = () =>
         deps.interruptible((signal) => lostSegments(client, { topic, signal }));
       let lost = await awaitLost();

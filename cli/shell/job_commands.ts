@@ -1,5 +1,5 @@
 /**
- * The subcommands of `queues` that act as a worker: `acquire`, `accept`, `release`, `reject`.
+ * The subcommands of `queues` for single jobs: `cancel` and `run`, and those that act as a worker.
  *
  * @module
  */
@@ -32,12 +32,35 @@ export function queuePath(
 /** Creates the commands, in the order in which the help lists them. */
 export function jobCommands(deps: ShellDeps): Command[] {
   return [
+    decisionCommand(deps, { name: "cancel", summary: "Drop a job that no worker holds." }),
+    decisionCommand(deps, { name: "run", summary: "End the delay of a job." }),
     acquireCommand(deps),
     acknowledgeCommand(deps, { name: "accept", summary: "Acknowledge a completed job." }),
     acknowledgeCommand(deps, { name: "release", summary: "Release a job for another attempt." }),
     acknowledgeCommand(deps, { name: "reject", summary: "Reject and dead-letter a job." })
       .option("--reason <text>", "reason to store in the dead letter"),
   ];
+}
+
+function decisionCommand(
+  deps: ShellDeps,
+  { name, summary }: { name: string; summary: string },
+): Command {
+  const index = integerBetween(0, Number.MAX_SAFE_INTEGER);
+  return shellCommand(deps, {
+    name,
+    summary,
+    note: "Other queues and groups of the topic are not affected.",
+    examples: ["put mails hello --json", `queues ${name} mails senders 0 1200`],
+  }).argument("<topic>").argument("<queue>")
+    .argument("<partition>", "partition of the job's message", index)
+    .argument("<offset>", "offset of the job's message", index)
+    .clientAction(
+      async (client, topic: string, queue: string, partition: number, offset: number) => {
+        await client.http(`POST ${queuePath([topic, queue, "jobs", partition, offset, name])}`);
+        printOk(deps.output);
+      },
+    );
 }
 
 function acquireCommand(deps: ShellDeps): Command {

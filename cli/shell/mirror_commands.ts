@@ -16,15 +16,17 @@ import type {
 import { listNames } from "../../server/reports/problem.ts";
 import { formatAddress, printableText } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
-import { address, bytesBetween, FailureError, UsageError } from "../common/mod.ts";
+import { address, bytesBetween, FailureError } from "../common/mod.ts";
 import { planLines, statusLines, totalsText } from "./mirror_view.ts";
 import {
+  type AllFlag,
   type CommandTexts,
   type JsonFlag,
   printOk,
   printTable,
   printText,
   requireConfirmation,
+  requireOneOrAll,
   type ShellCommand,
   shellCommand,
   type ShellDeps,
@@ -37,7 +39,6 @@ const SLOW_REQUEST = { timeoutMs: 120_000 };
 const CONFIRMATION_NOTE = "Prompts for confirmation if standard input is a terminal.";
 
 type NameFlag = { name: string };
-type AllFlag = { all?: boolean };
 
 interface StartFlags extends AllFlag, JsonFlag, NameFlag {
   from?: string;
@@ -159,7 +160,7 @@ function skipCommand(deps: ShellDeps): Command {
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(async (client, names: string[], flags: AllFlag & NameFlag & YesFlag) => {
       const { all = false, name, yes } = flags;
-      if (all === (names.length > 0)) throw new UsageError("Specify either topics or --all.");
+      requireOneOrAll(names[0], flags, "topics");
       const topics = all ? null : names.map(topicName);
       const question = `Continue ${all ? "all stopped partitions" : listNames(names)} ` +
         "without the records that can't be copied?";
@@ -219,7 +220,7 @@ function promoteCommand(deps: ShellDeps): Command {
         },
       ) => {
         const { all = false, allowHiddenGroups, force = false, json, name, yes } = flags;
-        if (all === (names.length > 0)) throw new UsageError("Specify either topics or --all.");
+        requireOneOrAll(names[0], flags, "topics");
         const question = "Records that are not copied yet will never be copied. Promote anyway?";
         if (force) await requireConfirmation(deps, { question, yes });
         const body = { topics: all ? null : names.map(topicName), force, allowHiddenGroups };

@@ -115,10 +115,10 @@ testOnCall(
     await cli("topics trim dlq.t.q 2");
     await awaitCount(3);
     assert.match(await cli("queues dead-letters t q"), /^id.*\n 2 .*\n 3 .*\n 5 .*\n$/);
-    await assert.rejects(client.http("POST /v1/topics/t/queues/q/discard?limit=2"), {
-      code: "conflict",
+    assert.deepEqual(await client.http("POST /v1/topics/t/queues/q/discard?before=3"), {
+      discarded: 1,
     });
-    assert.equal(await cli("queues discard t q"), "OK 3 dead letters discarded\n");
+    assert.equal(await cli("queues discard t q --all"), "OK 2 dead letters discarded\n");
     assert.deepEqual(await queue.redriveAll(), { redriven: 0, deleted: 0, remaining: 0 });
   },
 );

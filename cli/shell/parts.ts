@@ -11,6 +11,7 @@ import { isTopicName, splitPartition, TOPIC_NAME_RULE } from "../../wire/mod.ts"
 import { printableJson, suggestCommand } from "../../world/mod.ts";
 import { addExamples, FailureError, type Output, UsageError } from "../common/mod.ts";
 import { SuggestingCommand } from "./unknown_command.ts";
+import { identityOf } from "../../server/common/message_count.ts";
 
 /** An operation that finishes promptly after the signal aborts. */
 export type Interruptible<T> = (signal: AbortSignal) => Promise<T>;
@@ -172,6 +173,11 @@ export function selected<T>(
   throw new FailureError(`${JSON.stringify(name)} was not found. See ${list}`);
 }
 
+/** The flag `--all`. */
+export interface AllFlag {
+  all?: boolean;
+}
+
 /** Prints `OK`, followed by optional details. With `--json`, prints an object with `fields`. */
 export function printOk(output: Output, details = "", fields: object = {}): void {
   const json = { ok: true, ...fields, ...details !== "" && { message: details.trim() } };
@@ -221,4 +227,14 @@ export async function requireConfirmation(
  */
 export function ifUnchanged(shown?: { version?: string }): { headers: Record<string, string> } {
   return { headers: shown?.version === undefined ? {} : { "if-match": shown.version } };
+}
+
+/** Like {@link ifUnchanged}, but the node refuses only if the object was replaced. */
+export function ifSameObject(shown?: { version: string }): { headers: Record<string, string> } {
+  return ifUnchanged(shown && { version: identityOf(shown.version) });
+}
+
+/** A missing argument never means all. @throws {UsageError} unless exactly one is given. */
+export function requireOneOrAll(argument: unknown, { all = false }: AllFlag, noun: string): void {
+  if (all === (argument !== undefined)) throw new UsageError(`Specify either ${noun} or --all.`);
 }

@@ -7,12 +7,13 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { splitPartition } from "../../wire/mod.ts";
 import {
+  heldJobsText,
   movesText,
+  previewedOffsetsOf,
   purgeBodyOf,
   purgedCountOf,
   purgeText,
   queueLossText,
-  seekOffsetsOf,
 } from "../../server/common/message_count.ts";
 import type {
   DeadLetterPage,
@@ -20,8 +21,10 @@ import type {
   QueueChanges,
   QueueDetails,
   QueueDiscard,
+  QueueLoss,
   QueuePurge,
   RedriveResult,
+  TransactionList,
 } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { configOption } from "../common/mod.ts";
@@ -30,13 +33,15 @@ import { alignedTable } from "./table.ts";
 import { jobCommands, queuePath } from "./job_commands.ts";
 import { listOf } from "./lists.ts";
 import {
-  ifUnchanged,
+  type AllFlag,
+  ifSameObject,
   type JsonFlag,
   type NounFlags,
   partitionOrTopic,
   printOk,
   printTable,
   requireConfirmation,
+  requireOneOrAll,
   selected,
   shellCommand,
   type ShellDeps,
@@ -44,9 +49,10 @@ import {
 } from "./parts.ts";
 import { counted, grouped } from "../../world/units.ts";
 import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
+import { redriveAll } from "../../client/redrive_all.ts";
 
 const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
-const ONE_REDRIVEN: RedriveResult = { redriven: 1, deleted: 0, remaining: 0 };
+const ONE_REDRIVEN = { redriven: 1, deleted: 0, remaining: 0 };
 
 /** Creates the `queues` command and its subcommands. */
 export function queuesCommand(deps: ShellDeps): Command {
@@ -66,6 +72,10 @@ export function queuesCommand(deps: ShellDeps): Command {
       const describe = async (topic: string, queue: string) => {
         const details = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
         printTable(deps, details, { json, table: detailsTables });
+        if (json || details.behindTransaction === 0) return;
+        // The user may not be authorized to list them.
+        const list = await client.http<TransactionList>("GET /v1/transactions").catch(() => null);
+        deps.warn(heldJobsText(details, list?.transactions ?? []));
       };
       if (second !== undefined) return await describe(first!, second);
       const namesOf = (queue: Queue) => [queue.topic, queue.name];
@@ -86,6 +96,7 @@ export function queuesCommand(deps: ShellDeps): Command {
     .addCommand(deadLettersCommand(deps))
     .addCommand(redriveCommand(deps))
     .addCommand(discardCommand(deps))
+    .addCommand(acceptLossCommand(deps))
     .addCommand(deleteCommand(deps));
   for (const subcommand of jobCommands(deps)) command.addCommand(subcommand);
   return command;
@@ -181,7 +192,7 @@ function purgeCommand(deps: ShellDeps): Command {
       const { purged } = await client.http<QueuePurge>(
         `POST ${path}`,
         shown && purgeBodyOf(shown),
-        ifUnchanged(shown),
+        ifSameObject(shown),
       );
       printOk(deps.output, ` ${counted(purged, "message")} purged`);
     });
@@ -220,12 +231,19 @@ function seekCommand(deps: ShellDeps): Command {
           ...body,
           dryRun: true,
         });
-        body = { offsets: seekOffsetsOf(changes) };
+        body = {
+          offsets: previewedOffsetsOf(changes),
+          replay: !("to" in to && to.to === "latest"),
+        };
         const label = printableText(queue);
         return `${movesText(changes)} Reset the offsets of ${label} and revoke all its leases?`;
       };
       await requireConfirmation(deps, { question, yes: yes || dryRun });
-      const { changes } = await client.http<QueueChanges>(`POST ${path}`, body, ifUnchanged(shown));
+      const { changes } = await client.http<QueueChanges>(
+        `POST ${path}`,
+        body,
+        ifSameObject(shown),
+      );
       const rows = changes.map((change) => ({ ...change, topic }));
       printTable(deps, { changes }, {
         json,
@@ -283,14 +301,26 @@ function discardCommand(deps: ShellDeps): Command {
     summary: "Drop dead letters.",
     note:
       "They stay in the dead-letter topic, but can't be redriven.\nPrompts for confirmation if standard input is a terminal.",
-    examples: ["queues discard mails senders 17", "queues discard mails senders"],
+    examples: ["queues discard mails senders 17", "queues discard mails senders --all"],
   }).argument("<topic>").argument("<queue>")
     .argument("[id]", "discard only this dead letter (see dead-letters)", deadLetterOffset)
+    .option("--all", "all dead letters of the queue")
     .option("-y, --yes", "don't prompt for confirmation")
     .clientAction(
-      async (client, topic: string, queue: string, id: number | undefined, { yes }: YesFlag) => {
+      async (
+        client,
+        topic: string,
+        queue: string,
+        id: number | undefined,
+        flags: AllFlag & YesFlag,
+      ) => {
+        requireOneOrAll(id, flags, "an id");
+        const { yes } = flags;
         let shown: QueueDetails | undefined;
+        let before: number | undefined;
         const question = async () => {
+          const list = queuePath([topic, queue, "dead-letters"]);
+          if (flags.all) before = (await client.http<DeadLetterPage>(`GET ${list}`)).endOffset;
           shown = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
           const subject = id === undefined
             ? counted(Number(shown.deadLetters), "dead letter")
@@ -299,13 +329,11 @@ function discardCommand(deps: ShellDeps): Command {
         };
         await requireConfirmation(deps, { question, cancelMessage: "Nothing was discarded.", yes });
         const one = id === undefined ? [] : ["dead-letters", id];
-        const path = queuePath([topic, queue, ...one, "discard"], {
-          limit: id === undefined ? shown?.deadLetters : undefined,
-        });
+        const path = queuePath([topic, queue, ...one, "discard"], { before });
         const { discarded } = await client.http<QueueDiscard>(
           `POST ${path}`,
           undefined,
-          ifUnchanged(shown),
+          ifSameObject(shown),
         );
         printOk(deps.output, ` ${counted(Number(discarded), "dead letter")} discarded`);
       },
@@ -318,10 +346,11 @@ function redriveCommand(deps: ShellDeps): Command {
     summary: "Make dead-lettered messages available again.",
     note: "This queue redelivers them, and their delivery count is reset. If the topic no\n" +
       "longer has a message, its copy is appended, which groups receive too.",
-    examples: ["queues redrive mails senders", "queues redrive mails senders 17"],
+    examples: ["queues redrive mails senders --all", "queues redrive mails senders 17"],
   }).argument("<topic>").argument("<queue>")
     .argument("[id]", "redrive only this dead letter (see dead-letters)", deadLetterOffset)
-    .option("--discard-deleted", "without an id: discard those that can't be delivered")
+    .option("--all", "all dead letters of the queue")
+    .option("--discard-deleted", "with --all: discard those that can't be delivered")
     .option("--json", "print JSON")
     .clientAction(
       async (
@@ -329,15 +358,18 @@ function redriveCommand(deps: ShellDeps): Command {
         topic: string,
         queue: string,
         id: number | undefined,
-        { discardDeleted, json }: JsonFlag & { discardDeleted?: true },
+        flags: AllFlag & JsonFlag & { discardDeleted?: true },
       ) => {
-        const one = id === undefined ? [] : ["dead-letters", id];
-        const path = queuePath([topic, queue, ...one, "redrive"], {
-          discardDeleted: id === undefined ? discardDeleted && "true" : undefined,
-        });
+        requireOneOrAll(id, flags, "an id");
+        const { discardDeleted, json } = flags;
+        const send = (before: number | undefined) => {
+          const query = { before, discardDeleted: discardDeleted && "true" };
+          return client.http<RedriveResult>(`POST ${queuePath([topic, queue, "redrive"], query)}`);
+        };
         const result = id === undefined
-          ? await client.http<RedriveResult>(`POST ${path}`)
-          : await client.http(`POST ${path}`).then(() => ONE_REDRIVEN);
+          ? await redriveAll(send, { discardsDeleted: discardDeleted })
+          : await client.http(`POST ${queuePath([topic, queue, "dead-letters", id, "redrive"])}`)
+            .then(() => ONE_REDRIVEN);
         const names = ["redriven", "already deleted", "remaining"];
         const row = [result.redriven, result.deleted, result.remaining].map(grouped);
         printTable(deps, result, {
@@ -354,6 +386,21 @@ function redriveCommand(deps: ShellDeps): Command {
         }
       },
     );
+}
+
+function acceptLossCommand(deps: ShellDeps): Command {
+  return shellCommand(deps, {
+    name: "accept-loss",
+    summary: "Stop reporting a queue's lost jobs.",
+    note: "check reports jobs and dead letters that were deleted from their topic before\n" +
+      "they were finished, until you accept that.",
+    examples: ["queues describe mails senders", "queues accept-loss mails senders"],
+  }).argument("<topic>").argument("<queue>")
+    .clientAction(async (client, topic: string, queue: string) => {
+      const path = queuePath([topic, queue, "accept-loss"]);
+      const { accepted } = await client.http<QueueLoss>(`POST ${path}`);
+      printOk(deps.output, ` accepted the loss of ${counted(accepted, "job")}`);
+    });
 }
 
 function deleteCommand(deps: ShellDeps): Command {
@@ -377,8 +424,8 @@ function deleteCommand(deps: ShellDeps): Command {
         return `Delete ${printableText(queue)} and its delivery state, with ${loss}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
-      const path = queuePath([topic, queue], { limit: shown?.deadLetters });
-      await client.http(`DELETE ${path}`, undefined, ifUnchanged(shown));
+      const path = queuePath([topic, queue]);
+      await client.http(`DELETE ${path}`, undefined, ifSameObject(shown));
       printOk(deps.output);
     });
 }

@@ -6,10 +6,11 @@
 
 import type { Command } from "commander";
 import { REPLICATION_FACTOR_MAX } from "../../server/common/config.ts";
-import type { Replication } from "../../server/protocols/http/api.ts";
+import type { Replication, TopicDetails } from "../../server/protocols/http/api.ts";
 import { printableJson } from "../../world/mod.ts";
 import { integerBetween } from "../common/mod.ts";
 import {
+  ifUnchanged,
   type JsonFlag,
   printOk,
   requireConfirmation,
@@ -35,6 +36,7 @@ export function replicationCommand(deps: ShellDeps): Command {
     .clientAction(
       async (client, topic: string, factor: number | undefined, flags: JsonFlag & YesFlag) => {
         const path = apiPath(["topics", topic, "replication"]);
+        const shown = await client.http<TopicDetails>(`GET ${apiPath(["topics", topic])}`);
         let status = await client.http<Replication>(`GET ${path}`);
         if (factor !== undefined) {
           const question =
@@ -42,7 +44,7 @@ export function replicationCommand(deps: ShellDeps): Command {
             `to ${factor} and delete the excess replicas?`;
           const yes = flags.yes || factor >= status.replicationFactor;
           await requireConfirmation(deps, { question, yes });
-          await client.http(`PUT ${path}`, { replicationFactor: factor });
+          await client.http(`PUT ${path}`, { replicationFactor: factor }, ifUnchanged(shown));
           status = await client.http<Replication>(`GET ${path}`);
         }
         if (flags.json) deps.output.out(`${printableJson(status)}\n`);

@@ -180,11 +180,11 @@ async function confirmChange(
   const preview = (options = {}) =>
     client.http<TopicChangePreview>(`PATCH /v1/topics/${topic}?dryRun=true`, change, options);
   if (yes || deps.confirm === null) return await warnOfPreview(deps, preview).then(() => ({}));
+  const { version } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
   const { warnings } = await preview();
   if (warnings.length === 0) return {};
-  const { id } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
   await requireConfirmation(deps, { question: `${warnings.join(" ")} Change ${topic}?` });
-  return { version: id };
+  return { version };
 }
 
 function createCommand(deps: ShellDeps): Command {
@@ -315,7 +315,7 @@ function deleteCommand(deps: ShellDeps): Command {
       const question = `Delete ${topic} with ${count}, and all that arrive until then?`;
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was deleted.", yes });
       // Pass the topic id, so that a re-created topic with the same name isn't deleted.
-      await client.http(`DELETE /v1/topics/${topic}?id=${id}`);
+      await client.http(`DELETE /v1/topics/${topic}`, undefined, ifUnchanged({ version: id }));
       printOk(deps.output);
     });
 }

@@ -65,9 +65,20 @@ function transactionsTable({ transactions }: TransactionList, columns?: number):
     seconds(timeoutMs),
     grouped(waiting.reduce((sum, { messageCount }) => sum + messageCount, 0)),
     more.partitions.join(", ") || NONE,
-    [...new Set(waiting.flatMap(({ groups }) => groups ?? []))].join(", ") || NONE,
+    [...new Set([...more.groups, ...waiting.flatMap(({ groups }) => groups ?? [])])].join(", ") ||
+    NONE,
+    [...new Set(waiting.flatMap(({ queues }) => queues))].join(", ") || NONE,
   ]);
-  const head = ["id", "producer", "user", "state", ...counts, "partitions", "blocked groups"];
+  const head = [
+    "id",
+    "producer",
+    "user",
+    "state",
+    ...counts,
+    "partitions",
+    "blocked groups",
+    "queues",
+  ];
   return alignedTable(head, rows, { columns, right: counts });
 }
 

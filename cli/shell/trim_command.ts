@@ -76,9 +76,9 @@ async function trimWithPreview(
   { deps, dryRun, name, target, yes }: Trim,
 ): Promise<void> {
   const { partition, topic } = splitPartition(name)!;
-  const { id: topicId, isCompacted } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
+  const { id, isCompacted } = await client.http<TopicDetails>(`GET /v1/topics/${topic}`);
   const send = (body: object) =>
-    client.http<TrimChanges>(`POST /v1/topics/${topic}/trim`, { ...body, topicId });
+    client.http<TrimChanges>(`POST /v1/topics/${topic}/trim`, body, ifUnchanged({ version: id }));
   const { changes, warnings = [] } = await send({
     ...target,
     partition: partition ?? undefined,

@@ -36,8 +36,15 @@ export interface Staleness {
  * `refused` when the node refuses a poll, because the login or its ACLs may have changed.
  */
 export class PollStatus extends EventTarget {
+  readonly pollers: Set<{ refresh(): Promise<void> }> = new Set();
   /** Has an entry for each running poller whose data is old. */
   readonly stale: Map<object, Staleness> = new Map();
+
+  /** Polls all data again, and then dispatches `revised`. See {@link useRevision}. */
+  async revise(): Promise<void> {
+    await Promise.all([...this.pollers].map((poller) => poller.refresh()));
+    this.dispatchEvent(new Event("revised"));
+  }
 }
 
 /** The status that all pollers share. */
@@ -45,13 +52,26 @@ export const PollStatusContext = createContext(new PollStatus());
 
 /** Returns the first failed refresh of any data on the page, or `null` if all data is current. */
 export function useStaleness(): Staleness | null {
+  useEventCount("change");
+  return useContext(PollStatusContext).stale.values().next().value ?? null;
+}
+
+/**
+ * Returns a number that changes when a node has refused an outdated change, and the page has the
+ * current data. A confirmation then shows that data, and can be confirmed again.
+ */
+export function useRevision(): number {
+  return useEventCount("revised");
+}
+
+function useEventCount(type: string): number {
   const status = useContext(PollStatusContext);
-  const [, update] = useReducer<number, unknown>((version) => version + 1, 0);
+  const [count, update] = useReducer<number, unknown>((count) => count + 1, 0);
   useLayoutEffect(() => {
-    status.addEventListener("change", update);
-    return () => status.removeEventListener("change", update);
+    status.addEventListener(type, update);
+    return () => status.removeEventListener(type, update);
   }, [status]);
-  return status.stale.values().next().value ?? null;
+  return count;
 }
 
 /** The latest result of a polled request. */
@@ -135,6 +155,7 @@ class Polling {
     this.#read = read;
     this.#everyMs = everyMs;
     this.#status = status;
+    status.pollers.add(this);
     const { signal } = this.#stopped;
     document.addEventListener("visibilitychange", () => this.#readNow(), { signal });
     this.#readNow();
@@ -179,6 +200,7 @@ class Polling {
 
   stop(): void {
     this.#stopped.abort();
+    this.#status.pollers.delete(this);
     this.#report(null);
     globalThis.clearTimeout(this.#timer);
   }

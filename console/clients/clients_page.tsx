@@ -20,6 +20,7 @@ import {
   Loading,
   LongTable,
   Notice,
+  rate,
 } from "../ui/mod.ts";
 
 const REFRESH_MS = 3000;
@@ -70,7 +71,7 @@ function Clients({ isForTopic, list }: { list: ClientList; isForTopic?: boolean 
 function columnsOf({ perSecond: total }: ClientList): Column<Client>[] {
   const messages = ({ perSecond: { producedMessages } }: Client) => (
     <>
-      {count(Math.ceil(producedMessages))}
+      {rateText(producedMessages)}
       {producedMessages > 0 && (
         <div class="quiet">{Math.round(100 * producedMessages / total.producedMessages)}%</div>
       )}
@@ -85,11 +86,15 @@ function columnsOf({ perSecond: total }: ClientList): Column<Client>[] {
           <a href={linkTo(["topics", name])}>{name}</a>
         </div>
       ))],
-    ["In/s", ({ perSecond }) => bytesText(Math.ceil(perSecond.producedBytes)), "number"],
-    ["Out/s", ({ perSecond }) => bytesText(Math.ceil(perSecond.consumedBytes)), "number"],
-    ["Requests/s", ({ perSecond }) => count(Math.ceil(perSecond.requests)), "number"],
+    ["In/s", ({ perSecond }) => bytesText(Math.round(perSecond.producedBytes)), "number"],
+    ["Out/s", ({ perSecond }) => bytesText(Math.round(perSecond.consumedBytes)), "number"],
+    ["Requests/s", ({ perSecond }) => rateText(perSecond.requests), "number"],
     ["Connections", ({ connections }) => count(connections), "number"],
   ];
+}
+
+function rateText(perSecond: number): string {
+  return perSecond < 10 ? rate(perSecond).replace("/s", "") : count(Math.round(perSecond));
 }
 
 function Identity({ address, clientId, lastError, protocol, software, user }: Client): JSX.Element {

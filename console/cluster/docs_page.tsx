@@ -31,8 +31,10 @@ export function DocsPage(): JSX.Element {
     article.current!.innerHTML = html;
     article.current!.scrollTop = 0;
     // The link that had the focus is gone.
-    article.current!.focus();
-    if (section !== null) document.getElementById(section)?.scrollIntoView();
+    const heading = section === null ? null : document.getElementById(section);
+    heading?.setAttribute("tabindex", "-1");
+    (heading ?? article.current!).focus();
+    heading?.scrollIntoView();
   }, [html, section]);
   if (html !== null) return <article ref={article} class="scroll docs" tabIndex={0} />;
   if (value !== null) return <Empty title="Page not found" />;

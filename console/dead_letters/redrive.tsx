@@ -6,9 +6,10 @@
  */
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import {
   apiPath,
+  asRequestError,
   type DeadLetter,
   type DeadLetterPage,
   type Message,
@@ -18,11 +19,14 @@ import {
   usePolled,
 } from "../api/mod.ts";
 import { count, counted, Dialog, linkTo, Notice, RequestDialog, useShown } from "../ui/mod.ts";
+import { identityOf } from "../../server/common/message_count.ts";
+import { redriveAll } from "../../client/redrive_all.ts";
 
 const REFRESH_MS = 10_000;
 
 const COPY_NOTE =
-  "If the topic no longer has a message, its copy is appended, which consumer groups receive too.";
+  "If the topic no longer has a message, its copy is appended, which consumer groups receive too. " +
+  "That is impossible in a compacted topic, or if the dead letter has no copy.";
 
 const UNDELIVERABLE = "can't be delivered, because their messages were deleted.";
 
@@ -114,7 +118,7 @@ export function RedriveOneDialog(
       action="Redrive message"
       onClose={onClose}
       path={pathOf(queue, "dead-letters", `${deadLetter.deadLetterOffset}`, "redrive")}
-      version={useShown(queue.version)}
+      version={useShown(identityOf(queue.version))}
     >
       <p>Queue {queue.name} redelivers the message. Its delivery count is reset.</p>
       <p>{COPY_NOTE}</p>
@@ -128,13 +132,15 @@ export function RedriveOneDialog(
 export function RedriveAllDialog(
   { onClose, queue }: { queue: Queue; onClose: () => void },
 ): JSX.Element {
-  const [lastResult, setLastResult] = useState<RedriveResult | null>(null);
+  const [lastResult, setLastResult] = useState<Omit<RedriveResult, "before"> | null>(null);
   const { deadLetters, version } = useShown(queue);
   const send = async () => {
-    const result = await request<RedriveResult>(apiPath(pathOf(queue, "redrive")), {
-      method: "POST",
-      version,
-    });
+    const result = await redriveAll((before) =>
+      request<RedriveResult>(apiPath(pathOf(queue, "redrive"), { before }), {
+        method: "POST",
+        version: identityOf(version),
+      })
+    );
     if (result.remaining + result.deleted === 0) onClose();
     else setLastResult(result);
   };
@@ -168,9 +174,24 @@ export function DiscardDialog(
   { deadLetter, onClose, queue }: { queue: Queue; deadLetter?: DeadLetter; onClose: () => void },
 ): JSX.Element {
   const id = deadLetter?.deadLetterOffset;
-  const { deadLetters: limit, version } = useShown(queue);
+  const { deadLetters, version } = useShown(queue);
+  // The end is read first, so the count includes all dead letters before it.
+  const [shown, setShown] = useState<{ before: number; count: number } | string>("");
+  useEffect(() => {
+    if (id !== undefined) return;
+    const read = async () => {
+      const page = await request<DeadLetterPage>(apiPath(pathOf(queue, "dead-letters")));
+      const { deadLetters: count } = await request<Queue>(apiPath(pathOf(queue)));
+      return { before: page.endOffset, count };
+    };
+    setShown("");
+    read().then(setShown, (error) => setShown(asRequestError(error).message));
+  }, [version]);
+  const all = typeof shown === "string" ? null : shown;
   const one = id === undefined ? [] : ["dead-letters", `${id}`];
-  const subject = id === undefined ? counted(limit, "dead letter") : `dead letter ${id}`;
+  const subject = id === undefined
+    ? counted(all?.count ?? deadLetters, "dead letter")
+    : `dead letter ${id}`;
   return (
     <RequestDialog
       title={`Discard ${subject} of ${queue.name}?`}
@@ -178,9 +199,12 @@ export function DiscardDialog(
       isDangerous
       onClose={onClose}
       path={pathOf(queue, ...one, "discard")}
-      query={id === undefined ? { limit } : {}}
-      version={version}
+      isDisabled={id === undefined && all === null}
+      query={{ before: all?.before }}
+      version={identityOf(version)}
     >
+      {typeof shown === "string" && shown !== "" && <Notice isWarning>{shown}</Notice>}
+      {all !== null && <p>Dead letters that arrive from now on remain.</p>}
       <p>A discarded message stays in the dead-letter topic, but can't be redriven.</p>
     </RequestDialog>
   );

@@ -124,8 +124,11 @@ function summaryOf({ lag, lagMs, memberCount, state }: GroupDetails): string {
 }
 
 function Cause({ cause: { kind, position, severity, text } }: { cause: LagCause }): JSX.Element {
+  const mayList = useMay()("describe", "cluster");
   const link = kind === "noLeader"
     ? <a href={linkTo(["cluster"])}>Show the cluster's problems</a>
+    : kind === "heldOffsets"
+    ? mayList && <a href={linkTo(["transactions"])}>Show the transactions</a>
     : position &&
       (kind === "openTransaction"
         ? <TransactionLink {...position} />

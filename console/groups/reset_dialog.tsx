@@ -5,8 +5,8 @@
  */
 
 import type { JSX } from "preact";
-import { useMemo, useState } from "preact/hooks";
-import { movesText } from "../../server/common/message_count.ts";
+import { useState } from "preact/hooks";
+import { movesText, previewedOffsetsOf } from "../../server/common/message_count.ts";
 import type { GroupChanges, GroupDetails } from "../api/mod.ts";
 import {
   type Column,
@@ -29,23 +29,23 @@ export function ResetDialog(
   const [topic, setTopic] = useState(topics[0] ?? "");
   const hasMembers = group.memberCount > 0;
   const path = ["groups", group.name, "reset"];
-  const { body, fields, preview } = useOffsetReset<GroupChanges>({
+  const partitions = group.offsets.filter((position) => position.topic === topic);
+  const { fields, preview } = useOffsetReset<GroupChanges>({
     label: "Reset to",
     path,
     targets: GROUP_TARGETS,
     isPaused: hasMembers,
     topic,
-    partitions: group.offsets.filter((position) => position.topic === topic),
+    partitions,
   });
-  const version = useMemo(() => group.version, [preview.value]);
+  const changes = preview.value?.changes;
   return (
     <RequestDialog
       title={`Reset offsets of ${group.name}`}
       action="Reset offsets"
       isDisabled={hasMembers || preview.value === null}
       path={path}
-      body={body}
-      version={version}
+      body={{ topic, offsets: previewedOffsetsOf(changes ?? []) }}
       onClose={onClose}
     >
       {hasMembers && (
@@ -60,18 +60,26 @@ export function ResetDialog(
       </Field>
       {fields}
       {preview.problem !== null && !hasMembers && <Notice isWarning>{preview.problem}</Notice>}
-      {preview.value !== null && <Changes changes={preview.value.changes} />}
+      {changes && <Changes changes={changes} partitions={partitions} />}
     </RequestDialog>
   );
 }
 
-function Changes({ changes }: Pick<GroupChanges, "changes">): JSX.Element {
+function Changes(
+  { changes, partitions }: Pick<GroupChanges, "changes"> & { partitions: GroupDetails["offsets"] },
+): JSX.Element {
+  // Without a committed offset, the lag counts from the log start offset.
+  const starts = new Map(partitions.map((each) => [each.partition, each.endOffset! - each.lag!]));
+  const moves = changes.map((each) => ({
+    ...each,
+    from: each.from ?? starts.get(each.partition) ?? 0,
+  }));
   const isChanged = changes.some(({ from, to }) => from !== to);
   const newCount = changes.filter(({ from }) => from === null).length;
   return (
     <section class="changes" aria-label="Offset changes">
       <p>
-        {isChanged ? `${movesText(changes)} ` : "No change: the group is already at these offsets."}
+        {isChanged ? `${movesText(moves)} ` : "No change: the group is already at these offsets."}
         {newCount > 0 && `This commits the first offset in ${counted(newCount, "partition")}.`}
       </p>
       <LongTable columns={CHANGE_COLUMNS} rows={changes} />

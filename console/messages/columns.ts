@@ -6,7 +6,7 @@
 
 import { ExactNumber } from "../../world/exact_json.ts";
 import { parseJsonPath, valuesAt } from "../../world/json_path.ts";
-import type { Message } from "../api/mod.ts";
+import type { Bytes, Message } from "../api/mod.ts";
 import { decode, type Format, shown } from "./decoding.ts";
 import { objectOf } from "./values.ts";
 
@@ -28,13 +28,17 @@ export interface Display {
   readonly valueAs: Format | null;
 }
 
-/** Returns a message's text in each column. */
-export function cellsOf(message: Message, columns: readonly string[]): string[] {
+/** Returns a message's text in each column. By default, a binary header is shortened. */
+export function cellsOf(
+  message: Message,
+  columns: readonly string[],
+  headerText: (value: Bytes) => string = (value) => decode(value).text,
+): string[] {
   const json = columns.length === 0 ? undefined : jsonOf(message);
   return columns.map((column) => {
     const values = column.startsWith(HEADER_PREFIX)
       ? message.headers.filter(({ name }) => HEADER_PREFIX + name === column).map(({ value }) =>
-        decode(value ?? "").text
+        headerText(value ?? "")
       )
       : valuesAt(json, parseJsonPath(column) ?? [column]);
     return values.map((value) => typeof value === "string" ? value : JSON.stringify(value)).join(
@@ -49,6 +53,11 @@ export function cellsOf(message: Message, columns: readonly string[]): string[] 
  */
 export function isPathName(name: string): boolean {
   return /^[^=!<>]+$/.test(name) && parseJsonPath(`${name}.0`)?.join(".") === `${name}.0`;
+}
+
+/** Returns a condition on a JSON field. The value is quoted if a part of it looks like syntax. */
+export function conditionOf(path: string, operator: string, value: string): string {
+  return path + operator + (/^[<>~=!\s"']|\s$|[=<>]/.test(value) ? `"${value}"` : value);
 }
 
 /** Collects the field paths and header names of the latest messages. */

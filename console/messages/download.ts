@@ -152,7 +152,7 @@ async function writeXlsx(...[pages, { append, display }]: Parameters<Writer>): P
  */
 function xlsxText(text: string): string {
   return text.replace(
-    /_(?=x[\da-f]{1,4})|[\ufffe\uffff\p{Cs}]/giu,
+    /_(?=x[\da-f]{1,4}[_\ufffe\uffff\p{Cs}\p{Cc}])|[\ufffe\uffff\p{Cs}]/giu,
     (unit) => `_x${unit.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}_`,
   );
 }
@@ -169,7 +169,7 @@ function rowOf(message: Message, { columns, keyAs, valueAs }: Display): string[]
     `${partition}`,
     `${offset}`,
     fullText(shown(message, "key", keyAs) ?? "", keyAs),
-    ...cellsOf(message, columns),
+    ...cellsOf(message, columns, (header) => fullText(header, null)),
     fullText(shown(message, "value", valueAs) ?? "", valueAs),
     value === null ? "yes" : "",
   ];

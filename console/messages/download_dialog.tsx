@@ -81,7 +81,13 @@ export function DownloadDialog({ display, onClose, partitionCount, view, window 
   const from = hasStart ? "the start position" : "the oldest";
   const inList = hasStart ? `in the list, from ${from}` : "in the list";
   return (
-    <Dialog title="Download messages" action="Download" onClose={onClose} onSubmit={download}>
+    <Dialog
+      title="Download messages"
+      action="Download"
+      isCancellable
+      onClose={onClose}
+      onSubmit={download}
+    >
       <Field label="Messages">
         <Select
           options={[

@@ -9,7 +9,7 @@ import type { JSX } from "preact";
 import { useId, useState } from "preact/hooks";
 import type { Message } from "../api/mod.ts";
 import { day, Dialog, Field, Icon, Input, Select, timeOfDay } from "../ui/mod.ts";
-import { namesIn } from "./columns.ts";
+import { conditionOf, namesIn } from "./columns.ts";
 import type { View } from "./message_window.ts";
 import { localTime } from "./toolbar.tsx";
 
@@ -111,8 +111,10 @@ function KeyDialog({ onChange, onClose, view }: FilterDialogProps): JSX.Element 
 function HeaderDialog({ messages, onChange, onClose, view }: FilterDialogProps): JSX.Element {
   const [name, setName] = useState("");
   const [value, setValue] = useState("");
-  const apply = () =>
+  const apply = () => {
+    if (name.includes("=")) throw new Error("A header's name can't contain =.");
     onChange({ headers: [...view.headers, value === "" ? name : `${name}=${value}`] });
+  };
   return (
     <Dialog title="Filter by header" action="Search" onClose={onClose} onSubmit={apply}>
       <NameField
@@ -135,7 +137,10 @@ function FieldDialog({ messages, onChange, onClose, view }: FilterDialogProps): 
   const [path, setPath] = useState("");
   const [operator, setOperator] = useState<typeof OPERATORS[number]>("=");
   const [value, setValue] = useState("");
-  const apply = () => onChange({ fields: [...view.fields, path.trim() + operator + value] });
+  const apply = () => {
+    if (/[=!<>]/.test(path)) throw new Error("A field's name can't contain =, !, < or >.");
+    onChange({ fields: [...view.fields, conditionOf(path.trim(), operator, value)] });
+  };
   return (
     <Dialog title="Filter by JSON field" action="Search" onClose={onClose} onSubmit={apply}>
       <div class="side-by-side field-condition">

@@ -6,9 +6,9 @@
 
 import type { JSX } from "preact";
 import { ExactNumber } from "../../world/exact_json.ts";
-import { isPathName } from "./columns.ts";
+import { conditionOf, isPathName } from "./columns.ts";
 import { CONDITION_CHARACTERS_MAX } from "./filters.tsx";
-import { countValues, truncateText } from "./values.ts";
+import { countValues, membersOf, truncateText } from "./values.ts";
 
 /** Maximum number of members shown per array or object. */
 const MEMBERS_MAX = 500;
@@ -25,7 +25,7 @@ interface JsonTreeProps {
   onFilter: (condition: string) => void;
 }
 
-/** Renders parsed JSON as a tree. */
+/** Renders the result of `orderedObjectOf()` as a tree. */
 export function JsonTree({ onFilter, value }: JsonTreeProps): JSX.Element {
   const valuesMax = countValues(value) > VALUES_MAX ? VALUES_MAX : Infinity;
   return (
@@ -45,7 +45,7 @@ function Node(
     return <Primitive value={value} path={path} onFilter={onFilter} />;
   }
   const isList = Array.isArray(value);
-  const members = Object.entries(value);
+  const members = membersOf(value);
   const [open, close] = isList ? "[]" : "{}";
   const visibleMembers = members.slice(0, Math.min(MEMBERS_MAX, Math.ceil(valuesMax)));
   if (members.length === 0) return <span>{`${open}${close}`}</span>;
@@ -53,8 +53,8 @@ function Node(
     <>
       {open}
       <ul>
-        {visibleMembers.map(([name, member]) => (
-          <li key={name}>
+        {visibleMembers.map(([name, member], at) => (
+          <li key={at}>
             {!isList && <span class="json-name">{name}:</span>}
             <Node
               value={member}
@@ -78,8 +78,7 @@ function Primitive(
 ): JSX.Element {
   const kind = value === null ? "null" : value instanceof ExactNumber ? "number" : typeof value;
   const text = kind === "string" ? truncateText(JSON.stringify(value)) : `${value}`;
-  const needsQuotes = typeof value === "string" && /^[<>~=\s"']|\s$/.test(value);
-  const condition = `${path.join(".")}=${needsQuotes ? `"${value}"` : value}`;
+  const condition = conditionOf(path.join("."), "=", `${value}`);
   const canFilter = path.length > 0 && value !== null &&
     condition.length <= CONDITION_CHARACTERS_MAX && path.every(isPathName);
   if (!canFilter) return <span class={`json-${kind}`}>{text}</span>;

@@ -91,7 +91,10 @@ export class LiveFeed {
       this.#onReconnecting(false);
     };
     source.onmessage = ({ data, lastEventId }) => {
-      this.#buffer.push(JSON.parse(data));
+      const message: Message = JSON.parse(data);
+      // A producer may send old timestamps, and the stream has no time range.
+      const isOld = Date.parse(message.timestamp ?? "") < Date.parse(this.#view.since);
+      if (!isOld) this.#buffer.push(message);
       this.#advanceTo(lastEventId);
     };
     source.addEventListener("trimmed", ({ data, lastEventId }) => {
@@ -114,7 +117,7 @@ export class LiveFeed {
     this.#flushTimer = 0;
     const messages = this.#buffer;
     const trimmed = this.#trimmed;
-    if (messages.length === 0 && trimmed.length === 0) return;
+    if (messages.length + trimmed.length === 0 && this.#before === this.#after) return;
     this.#buffer = [];
     this.#trimmed = [];
     const page = { messages, unreadable: [], trimmed, before: this.#before, after: this.#after };

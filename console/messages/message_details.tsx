@@ -37,7 +37,7 @@ import { JsonTree } from "./json_tree.tsx";
 import type { View } from "./message_window.ts";
 import { ShareDialog } from "./share_dialog.tsx";
 import { linkToMessage } from "./view_query.ts";
-import { firstBytes, hexDump, lengthOf, objectOf, truncateText } from "./values.ts";
+import { firstBytes, hexDump, lengthOf, orderedObjectOf, truncateText } from "./values.ts";
 import { SchemaLink } from "./schema_link.tsx";
 import type { DecodedParts } from "../../server/protocols/http/api.ts";
 
@@ -213,7 +213,10 @@ function Value({ decoded, fileName, onFilter, preferred, value }: {
   fileName: string;
   onFilter: (condition: string) => void;
 }): JSX.Element {
-  const json = useMemo(() => objectOf(decoded?.json ?? decode(value).text), [decoded, value]);
+  const json = useMemo(() => orderedObjectOf(decoded?.json ?? decode(value).text), [
+    decoded,
+    value,
+  ]);
   const forms = [
     ...(json ?? decoded?.json) === undefined ? [] : ["JSON"] as const,
     ...formatsOf(value).filter((format) => format !== "Schema" || decoded?.json === undefined),

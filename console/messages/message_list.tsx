@@ -12,6 +12,7 @@ import { cellsOf, type Display } from "./columns.ts";
 import { decode, type Format, preview, shown } from "./decoding.ts";
 import type { Direction, MessageWindow } from "./message_window.ts";
 import { objectOf } from "./values.ts";
+import { repeatedNameIn } from "../../world/exact_json.ts";
 
 const ROW_HEIGHT_PX = 28;
 const KEY_CHARACTERS = 60;
@@ -183,7 +184,11 @@ function ValuePreview(
   if (value === null) return <i>no value</i>;
   const { text } = decode(value, format);
   const json = text.length <= PARSED_CHARACTERS_MAX ? objectOf(text) : undefined;
-  if (json === undefined || Array.isArray(json)) {
+  // Parsing would hide `{}`, sort numeric names, and drop a repeated one.
+  if (
+    json === undefined || Array.isArray(json) || /^\s*\{\s*\}|"\d+"\s*:/.test(text) ||
+    repeatedNameIn(text) !== null
+  ) {
     return <>{preview(value, CHARACTERS_MAX, { format })}</>;
   }
   return (

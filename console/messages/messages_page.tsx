@@ -6,7 +6,7 @@
 
 import "./messages.css";
 import type { JSX } from "preact";
-import { useEffect, useMemo, useReducer, useState } from "preact/hooks";
+import { useEffect, useMemo, useReducer, useRef, useState } from "preact/hooks";
 import { type Message, type TopicDetails, useMay, useStaleness } from "../api/mod.ts";
 import {
   count,
@@ -30,7 +30,7 @@ import { useHighlight } from "./highlight.ts";
 import { useLiveFeed } from "./live_feed.ts";
 import { MessageDetails } from "./message_details.tsx";
 import { MessageList } from "./message_list.tsx";
-import { MessageWindow, type View } from "./message_window.ts";
+import { MessageWindow, offsetsBetween, type View } from "./message_window.ts";
 import { ProduceDialog } from "./produce_dialog.tsx";
 import { ShareDialog } from "./share_dialog.tsx";
 import { Toolbar } from "./toolbar.tsx";
@@ -41,6 +41,9 @@ import { displayOf, displayQuery, linkToMessage, queryOf, viewOf } from "./view_
  * resuming.
  */
 const ABSENCE_MS_MAX = 60_000;
+
+/** Number of messages by which a live list may lag. */
+const LIVE_LAG_MAX = 1000;
 
 /** Maximum number of unreadable or deleted offset ranges that are listed. */
 const SKIPPED_RANGES_MAX = 5;
@@ -54,7 +57,12 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
   const display = displayOf(query);
   const isLive = query.has("live");
   const { isHidden, resumeCount } = useTabVisibility(isLive);
-  const window = useMessageWindow(view, topic, { isLive, resumeCount });
+  const [restarts, restart] = useReducer<number, void>((count) => count + 1, 0);
+  const window = useMessageWindow(view, topic, { isLive, resumeCount: resumeCount + restarts });
+  useKeptCurrent(window, isLive && !window.isFiltered ? topic : null, {
+    partition: view.partition,
+    restart,
+  });
   const [selected, setSelected] = useState<Message | null>(null);
   const may = useMay();
   const [sending, setSending] = useState<{ original: Message | null } | null>(null);
@@ -88,7 +96,8 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
     });
   };
   const setLive = (isLive: boolean) => {
-    const isAtNewest = window.ended.has("newer");
+    const isAtNewest = window.ended.has("newer") && !window.hasNew;
+    if (isLive && !isAtNewest) restart();
     const start = isLive && !isAtNewest ? { at: "newest" } as const : view.start;
     const query = {
       ...queryOf({ ...view, start, until: "" }),
@@ -98,10 +107,13 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
     go(linkTo(["topics", topic.name], query), { replaceHistory: true });
     if (isLive) setAtEnd(true);
   };
-  const scrollToEnd = () => {
-    setAtEnd(true);
+  const scrollToEnd = async () => {
     // In live mode the feed delivers the message.
-    if (!isLive) void window.loadNew();
+    if (!isLive) await window.loadNew();
+    // A list that followed a distant end would page through all messages before it.
+    if (window.ended.has("newer")) return setAtEnd(true);
+    setAtEnd(view.start.at === "newest");
+    if (view.start.at === "newest") restart();
   };
   // If the page was opened by a link to one message, the view is limited to that message's
   // partition and offset. A search drops both limits, so that it covers the entire topic.
@@ -216,7 +228,9 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
           partitionCount={topic.partitionCount}
           original={sending.original}
           onClose={() => setSending(null)}
-          onProduced={scrollToEnd}
+          onProduced={() => {
+            if (window.ended.has("newer")) void scrollToEnd();
+          }}
         />
       )}
     </div>
@@ -324,6 +338,29 @@ function useMessageWindow(
     if (/^(unreachable|unavailable)$/.test(window.error?.code ?? "")) void window.retry();
   }, [topic]);
   return window;
+}
+
+/**
+ * Restarts a live list at the newest messages if its feed is too slow: it has advanced since the
+ * last poll of `topic`, but is still far from the end that this poll showed.
+ */
+function useKeptCurrent(
+  window: MessageWindow,
+  topic: TopicDetails | null,
+  { partition, restart }: { partition: number | null; restart: () => void },
+): void {
+  const last = useRef<{ after: string | null; ends: string } | null>(null);
+  useEffect(() => {
+    const { after } = window;
+    const previous = last.current;
+    const ends = topic?.partitions.filter((each) =>
+      each.partition === (partition ?? each.partition)
+    )
+      .map(({ endOffset, partition }) => `${partition}:${endOffset ?? 0}`).join();
+    last.current = ends === undefined ? null : { after, ends };
+    if (topic === null || previous === null || after === null || after === previous.after) return;
+    if (offsetsBetween(after, previous.ends) > LIVE_LAG_MAX) restart();
+  }, [topic]);
 }
 
 function NoMessages(

@@ -51,6 +51,24 @@ export function objectOf(value: Bytes | null): object | undefined {
   }
 }
 
+/**
+ * Like {@link objectOf}, but numbers each name, for {@link membersOf}. `JSON.parse` would sort
+ * numeric names, and drop the first value of a repeated one.
+ */
+export function orderedObjectOf(text: string): object | undefined {
+  if (text.length > JSON_CHARACTERS_MAX || !/^\s*[[{]/.test(text)) return undefined;
+  let index = 0;
+  return objectOf(text.replace(
+    /"[^"\\]*(?:\\.[^"\\]*)*(?:"(\s*:)?|\\?$)/gs,
+    (string, colon) => colon ? `"${index++} ${string.slice(1)}` : string,
+  ));
+}
+
+/** Returns the names and values in a part of {@link orderedObjectOf}, as they are stored. */
+export function membersOf(json: object): [name: string, value: unknown][] {
+  return Object.entries(json).map(([name, value]) => [name.slice(name.indexOf(" ") + 1), value]);
+}
+
 function isDeeperThan(depth: number, json: unknown): boolean {
   if (typeof json !== "object" || json === null) return false;
   return depth === 0 || Object.values(json).some((member) => isDeeperThan(depth - 1, member));

@@ -7,10 +7,11 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import {
+  identityOf,
   movesText,
+  previewedOffsetsOf,
   purgeBodyOf,
   purgeText,
-  seekOffsetsOf,
 } from "../../server/common/message_count.ts";
 import {
   apiPath,
@@ -23,8 +24,12 @@ import {
 } from "../api/mod.ts";
 import {
   ago,
+  Choice,
   type Column,
   count,
+  Field,
+  Input,
+  LongTable,
   Notice,
   RequestDialog,
   Table,
@@ -44,7 +49,7 @@ interface Props {
 
 /** The redrive, discard, seek and purge buttons, with their dialogs. */
 export function QueueActions({ onChange, queue }: Props): JSX.Element {
-  const [open, setOpen] = useState<"discard" | "purge" | "redrive" | "seek" | null>(null);
+  const [open, setOpen] = useState<"discard" | "job" | "purge" | "redrive" | "seek" | null>(null);
   const close = () => {
     setOpen(null);
     onChange();
@@ -57,13 +62,54 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
           <button type="button" onClick={() => setOpen("discard")}>Discard all…</button>
         </>
       )}
+      <button type="button" onClick={() => setOpen("job")}>Cancel or run a job…</button>
       <button type="button" onClick={() => setOpen("seek")}>Seek…</button>
       <button type="button" onClick={() => setOpen("purge")}>Purge…</button>
+      {open === "job" && <AnyJobDialog queue={queue} onClose={close} />}
       {open === "seek" && <SeekDialog queue={queue} onClose={close} />}
       {open === "purge" && <PurgeDialog queue={queue} onClose={close} />}
       {open === "discard" && <DiscardDialog queue={queue} onClose={close} />}
       {open === "redrive" && <RedriveAllDialog queue={queue} onClose={close} />}
     </>
+  );
+}
+
+/** Cancels or runs a job that the page doesn't list. */
+function AnyJobDialog(
+  { onClose, queue }: { queue: QueueDetails; onClose: () => void },
+): JSX.Element {
+  const [partition, setPartition] = useState("0");
+  const [offset, setOffset] = useState("");
+  const [action, setAction] = useState<"Drop job" | "Run now">("Drop job");
+  return (
+    <RequestDialog
+      title={`Cancel or run a job of ${queue.name}`}
+      action={action}
+      isDangerous={action === "Drop job"}
+      onClose={onClose}
+      path={pathOf(
+        queue,
+        "jobs",
+        partition || "0",
+        offset || "0",
+        action === "Run now" ? "run" : "cancel",
+      )}
+      version={useShown(identityOf(queue.version))}
+    >
+      <Field label="Partition">
+        <Input type="number" min={0} required value={partition} onText={setPartition} />
+      </Field>
+      <Field label="Offset" hint="To find it, search the topic's messages.">
+        <Input type="number" min={0} required autofocus value={offset} onText={setOffset} />
+      </Field>
+      <Choice
+        label="Action"
+        options={["Drop job", "Run now"]}
+        value={action}
+        onChange={setAction}
+      />
+      <p>A cancelled job is never delivered, and doesn't become a dead letter.</p>
+    </RequestDialog>
   );
 }
 
@@ -76,7 +122,7 @@ function PurgeDialog(props: { queue: QueueDetails; onClose: () => void }): JSX.E
       isDangerous
       onClose={props.onClose}
       path={pathOf(queue, "purge")}
-      version={queue.version}
+      version={identityOf(queue.version)}
       body={purgeBodyOf(queue)}
     >
       <p>
@@ -87,9 +133,9 @@ function PurgeDialog(props: { queue: QueueDetails; onClose: () => void }): JSX.E
 }
 
 function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => void }): JSX.Element {
-  const version = useShown(queue.version);
+  const version = useShown(identityOf(queue.version));
   const path = pathOf(queue, "seek");
-  const { fields, preview } = useOffsetReset<QueueChanges>({
+  const { fields, preview, target } = useOffsetReset<QueueChanges>({
     label: "Seek to",
     path,
     partitions: queue.partitions,
@@ -102,17 +148,26 @@ function SeekDialog({ onClose, queue }: { queue: QueueDetails; onClose: () => vo
       isDisabled={preview.value === null}
       onClose={onClose}
       path={path}
-      body={{ offsets: seekOffsetsOf(preview.value?.changes ?? []) }}
+      body={{
+        offsets: previewedOffsetsOf(preview.value?.changes ?? []),
+        replay: target !== "latest",
+      }}
       version={version}
     >
       {fields}
       <p>
-        Earlier messages count as acknowledged. All later messages become available, even if they
-        were acknowledged. All leases are revoked.
+        Earlier messages count as acknowledged, and their leases are revoked.
+        {target !== "latest" &&
+          " All later messages become available, even if they were acquired or acknowledged."}
       </p>
       {preview.problem !== null && <Notice isWarning>{preview.problem}</Notice>}
       {preview.value !== null && <p>{movesText(preview.value.changes)}</p>}
-      {preview.value !== null && <Table columns={CHANGE_COLUMNS} rows={preview.value.changes} />}
+      {preview.value !== null && (
+        <LongTable
+          columns={CHANGE_COLUMNS}
+          rows={preview.value.changes}
+        />
+      )}
     </RequestDialog>
   );
 }
@@ -123,7 +178,7 @@ const CHANGE_COLUMNS: readonly Column<QueueChanges["changes"][number]>[] = [
   ["New start offset", ({ to }) => count(to), "number"],
 ];
 
-interface Choice {
+interface Selection {
   readonly deadLetter: DeadLetter;
   readonly Dialog: typeof DiscardDialog | typeof RedriveOneDialog;
 }
@@ -138,7 +193,7 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
   useEffect(() => {
     page.refresh();
   }, [queue.deadLetters]);
-  const [selected, choose] = useState<Choice | null>(null);
+  const [selected, choose] = useState<Selection | null>(null);
   const close = () => {
     choose(null);
     page.refresh();
@@ -181,7 +236,7 @@ export function DeadLetters({ onChange, queue }: Props): JSX.Element {
 
 function deadLetterColumns(
   topic: string,
-  { choose, mayRead }: { choose: (choice: Choice) => void; mayRead: boolean },
+  { choose, mayRead }: { choose: (choice: Selection) => void; mayRead: boolean },
 ): Column<DeadLetter>[] {
   const link = ({ deadLetterOffset: offset }: DeadLetter) => (
     <a href={linkToMessage(topic, { partition: 0, offset })}>{offset}</a>

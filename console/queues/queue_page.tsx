@@ -14,6 +14,7 @@ import {
   type PendingMessages,
   type QueueDetails,
   type QueueHistory,
+  type TransactionList,
   trendSamples,
   useMay,
   usePolled,
@@ -31,12 +32,14 @@ import {
   shortCount,
   Table,
   useRoute,
+  useShown,
 } from "../ui/mod.ts";
 import { DeadLetters, QueueActions } from "./queue_operations.tsx";
 import { pathOf } from "../dead_letters/mod.ts";
 import { QueueSettings } from "./queue_settings.tsx";
 import { COUNT_COLUMNS, warningsOf } from "./queues_page.tsx";
 import { linkToMessage } from "../messages/mod.ts";
+import { heldJobsText, identityOf } from "../../server/common/message_count.ts";
 
 const REFRESH_MS = 3000;
 const HISTORY_REFRESH_MS = 30_000;
@@ -51,7 +54,7 @@ const LINES = [
 /** The message and action of the open dialog. */
 interface Choice {
   readonly job: PendingMessage;
-  readonly action: "release" | "reject";
+  readonly action: "cancel" | "release" | "reject";
 }
 
 /** Shows a queue's counts, workers, oldest pending messages and dead letters. */
@@ -104,6 +107,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
             : (
               <div class="scroll queue">
                 {warningsOf(queue).map((text) => <Notice key={text} isWarning>{text}</Notice>)}
+                {queue.behindTransaction > 0 && <HeldJobs queue={queue} />}
                 <Table columns={COUNT_COLUMNS} rows={[queue]} />
                 <QueueChart queue={queue} />
                 {queue.workers.length > 0 && <h2>Workers</h2>}
@@ -127,13 +131,24 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
                   />
                 )}
                 {selected !== null && (
-                  <JobDialog selected={selected} queue={queue} onClose={close} />
+                  <JobDialog selected={selected} jobs={jobs ?? []} queue={queue} onClose={close} />
                 )}
               </div>
             )}
         </>
       )}
     </ItemPage>
+  );
+}
+
+function HeldJobs({ queue }: { queue: QueueDetails }): JSX.Element {
+  const path = useMay()("describe", "cluster") ? apiPath(["transactions"]) : null;
+  const list = usePolled<TransactionList>(path, REFRESH_MS).value;
+  return (
+    <Notice>
+      {heldJobsText(queue, list?.transactions ?? [])}{" "}
+      {list !== null && <a href={linkTo(["transactions"])}>Show the transactions</a>}
+    </Notice>
   );
 }
 
@@ -177,6 +192,14 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
           Release…
         </button>
       )}
+      {job.state !== "acquired" && (
+        <button
+          type="button"
+          onClick={() => choose({ job, action: "cancel" })}
+        >
+          Cancel…
+        </button>
+      )}
       <button type="button" onClick={() => choose({ job, action: "reject" })}>Reject…</button>
     </>
   );
@@ -191,12 +214,17 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
 }
 
 function JobDialog(
-  { onClose, queue, selected: { action, job } }: {
+  { jobs, onClose, queue, selected }: {
     selected: Choice;
+    jobs: readonly PendingMessage[];
     queue: QueueDetails;
     onClose: () => void;
   },
 ): JSX.Element {
+  const { action, job: { offset, partition } } = selected;
+  const job = useShown(
+    jobs.find((each) => each.offset === offset && each.partition === partition) ?? selected.job,
+  );
   const path = pathOf(queue, "jobs", `${job.partition}`, `${job.offset}`, action);
   const message = `message ${job.partition}/${job.offset}`;
   const deadLetterTopic = queue.settings.find(({ name }) =>
@@ -209,6 +237,20 @@ function JobDialog(
         ", unless it is the last one"}.
     </p>
   );
+  if (action === "cancel") {
+    return (
+      <RequestDialog
+        title={`Cancel ${message}?`}
+        action="Drop job"
+        isDangerous
+        path={path}
+        version={identityOf(job.version)}
+        onClose={onClose}
+      >
+        <p>The message is never delivered in this queue, and doesn't become a dead letter.</p>
+      </RequestDialog>
+    );
+  }
   return action === "release"
     ? (
       <RequestDialog

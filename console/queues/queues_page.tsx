@@ -7,7 +7,7 @@
 import "./queues.css";
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { queueLossText } from "../../server/common/message_count.ts";
+import { identityOf, queueLossText } from "../../server/common/message_count.ts";
 import {
   apiPath,
   type May,
@@ -30,6 +30,7 @@ import {
   SearchField,
   Table,
   useRoute,
+  useShown,
 } from "../ui/mod.ts";
 import { pathOf, RedriveAllDialog } from "../dead_letters/mod.ts";
 import { NewQueueDialog } from "./queue_settings.tsx";
@@ -54,6 +55,10 @@ export function QueuesPage(): JSX.Element {
   const polled = { ...latest, value: shown.current };
   const [isCreating, setCreating] = useState(false);
   const [selected, choose] = useState<Choice | null>(null);
+  const current =
+    polled.value?.queues.find(({ name, topic }) =>
+      name === selected?.queue.name && topic === selected.queue.topic
+    ) ?? selected?.queue;
   const may = useMay();
   const close = () => {
     choose(null);
@@ -106,10 +111,8 @@ export function QueuesPage(): JSX.Element {
               </div>
             )}
           {isCreating && <NewQueueDialog onClose={() => setCreating(false)} />}
-          {selected?.action === "redrive" && (
-            <RedriveAllDialog queue={selected.queue} onClose={close} />
-          )}
-          {selected?.action === "delete" && <DeleteDialog queue={selected.queue} onClose={close} />}
+          {selected?.action === "redrive" && <RedriveAllDialog queue={current!} onClose={close} />}
+          {selected?.action === "delete" && <DeleteDialog queue={current!} onClose={close} />}
         </>
       )}
     </ItemPage>
@@ -187,19 +190,19 @@ interface DialogProps {
   onClose: () => void;
 }
 
-function DeleteDialog({ onClose, queue }: DialogProps): JSX.Element {
+function DeleteDialog({ onClose, ...props }: DialogProps): JSX.Element {
+  const queue = useShown(props.queue);
   return (
     <RequestDialog
       title={`Delete queue ${queue.name} of ${queue.topic}?`}
       action="Delete queue"
       method="DELETE"
       path={pathOf(queue)}
-      query={{ limit: queue.deadLetters }}
-      version={queue.version}
+      version={identityOf(queue.version)}
       onClose={onClose}
     >
       <p>
-        The queue has {queueLossText(queue)}.
+        This deletes its delivery state, with {queueLossText(queue)}.
       </p>
       <p>
         The topic retains its messages. Workers receive errors until you create the queue again.

@@ -10,6 +10,13 @@ import { apiPath, request } from "../api/mod.ts";
 import { Field, Input, Notice, useAction } from "../ui/mod.ts";
 import { Logo } from "./logo.tsx";
 
+const ENDINGS = {
+  elsewhere:
+    "Your session has ended. It expired, you logged out in another tab, or your password was changed.",
+  inThisBrowser:
+    "This browser is logged out, but the cluster could not record that. A copy of its cookie works until the session expires, or your password is changed.",
+} as const;
+
 /** Leaves for the identity provider, which returns to the current page. */
 export function signOn(url: string): void {
   location.assign(`${url}?${new URLSearchParams({ page: location.hash })}`);
@@ -20,10 +27,12 @@ export function signOn(url: string): void {
  * the node has that.
  */
 export function LoginPage(
-  { hasEnded, onLoggedIn, signOnUrl }: {
-    /** Whether a session has ended without a logout in this tab. */
-    hasEnded: boolean;
-    onLoggedIn: () => void;
+  { ending, isOptional, onDone, signOnUrl }: {
+    /** How the last session has ended, unless by a regular logout in this tab. */
+    ending: keyof typeof ENDINGS | null;
+    /** Whether anonymous users have some access. */
+    isOptional: boolean;
+    onDone: () => void;
     signOnUrl: string | null;
   },
 ): JSX.Element {
@@ -31,18 +40,15 @@ export function LoginPage(
   const [password, setPassword] = useState("");
   const { isBusy, problem, run: logIn } = useAction<Event>(async () => {
     await request(apiPath(["session"]), { method: "POST", body: { name, password } });
-    onLoggedIn();
+    onDone();
   });
   return (
     <main id="main" class="login">
       <form onSubmit={logIn}>
         <Logo />
         <h1>Log in to Walrus</h1>
-        {hasEnded && (
-          <Notice>
-            Your session has ended. It expired, you logged out in another tab, or your password was
-            changed.
-          </Notice>
+        {ending !== null && (
+          <Notice isWarning={ending === "inThisBrowser"}>{ENDINGS[ending]}</Notice>
         )}
         {signOnUrl !== null && (
           <button
@@ -77,6 +83,7 @@ export function LoginPage(
         <button type="submit" class={signOnUrl === null ? "primary" : undefined} disabled={isBusy}>
           Log in
         </button>
+        {isOptional && <button type="button" onClick={onDone}>Continue without a login</button>}
       </form>
     </main>
   );

@@ -6,7 +6,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { messageCountText } from "../../server/common/message_count.ts";
+import { messageCountText, offsetsOf } from "../../server/common/message_count.ts";
 import { apiPath, type TopicDetails, type TrimChanges } from "../api/mod.ts";
 import {
   DeleteDialog,
@@ -31,7 +31,7 @@ export interface DeletionProps {
 export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JSX.Element {
   const { onClose, onTrimmed, topic: { id, name, partitions } } = props;
   const path = ["topics", name, "trim"];
-  const { body, fields, preview } = useOffsetReset<TrimChanges>({
+  const { fields, preview } = useOffsetReset<TrimChanges>({
     label: "Delete",
     targets: { latest: "All", time: "Before a time", offset: "Before an offset" },
     path,
@@ -48,7 +48,8 @@ export function TrimDialog(props: DeletionProps & { onTrimmed: () => void }): JS
       isDisabled={!count || !isConfirmed}
       onClose={onClose}
       path={path}
-      body={{ ...body, topicId }}
+      body={{ offsets: offsetsOf(preview.value?.changes ?? []) }}
+      version={topicId}
       onDone={onTrimmed}
     >
       {fields}
@@ -84,9 +85,13 @@ export function DeleteTopicDialog(props: DeletionProps): JSX.Element {
       isDisabled={!isConfirmed || (value ?? problem) === null}
       onClose={props.onClose}
       path={["topics", name]}
-      query={{ id }}
+      version={id}
     >
       <p>This deletes the topic with {count}, and all that arrive until then.</p>
+      <p>
+        Stop its producers first. A Kafka producer creates the topic again, with default settings,
+        unless <code>auto.create.topics.enable</code> is false.
+      </p>
       <Unfinished warnings={problem === null ? value?.warnings : [failure]} />
       {confirmation}
     </DeleteDialog>

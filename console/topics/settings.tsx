@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { type Dispatch, type StateUpdater, useState } from "preact/hooks";
+import { type Dispatch, type StateUpdater, useEffect, useState } from "preact/hooks";
 import { compressionWarningOf } from "../../server/common/compression_warning.ts";
 import {
   apiPath,
@@ -15,6 +15,7 @@ import {
   type TopicDetails,
   useMay,
   usePolled,
+  useRevision,
 } from "../api/mod.ts";
 import {
   counted,
@@ -28,6 +29,7 @@ import {
   settingText,
   useAction,
 } from "../ui/mod.ts";
+import { identityOf } from "../../server/common/message_count.ts";
 
 const REFRESH_MS = 5000;
 const REPLICATION_FACTOR = "replication.factor";
@@ -54,7 +56,9 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
   const mayAlter = may("alterConfigs", "topic", topic.name);
   const [isSaved, setSaved] = useState(false);
   /** The update that awaits confirmation. The form may have been edited since its dry run. */
-  const [pending, setPending] = useState<{ body: Update; id: string; warnings: string[] } | null>(
+  const [pending, setPending] = useState<
+    { body: Update; version: string; warnings: string[] } | null
+  >(
     null,
   );
   const replicationPath = apiPath(["topics", topic.name, "replication"]);
@@ -70,7 +74,11 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
       await request(apiPath(["topics", topic.name]), { method: "PATCH", body, version });
     }
     if (replicationFactor !== undefined) {
-      await request(replicationPath, { method: "PUT", body: { replicationFactor } });
+      await request(replicationPath, {
+        method: "PUT",
+        body: { replicationFactor },
+        version: body === null ? version : identityOf(version),
+      });
     }
     setPending(null);
     await onChanged();
@@ -78,11 +86,15 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
     setUpdate((current) => current === update ? { settings: {} } : current);
     setSaved(true);
   };
-  const { problem, run: save } = useAction<Event>(async () => {
+  const { problem, run: save } = useAction<Event | null>(async () => {
     const warnings = await warningsOf(topic, update);
-    if (warnings.length > 0) setPending({ body: update, id: topic.id, warnings });
-    else await apply(update, topic.id);
+    if (warnings.length === 0 && pending === null) await apply(update, topic.id);
+    else setPending({ body: update, version: topic.version, warnings });
   });
+  // After a refusal, the dialog shows what the update would do now.
+  useEffect(() => {
+    if (pending !== null) save(null);
+  }, [useRevision()]);
   const edit = (field: "partitions" | "replicationFactor", current: number) => (text: string) =>
     setUpdate({ ...update, [field]: Number(text) === current ? undefined : Number(text) });
   return (
@@ -146,7 +158,7 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
           warnings={pending.warnings}
           topic={topic}
           onClose={() => setPending(null)}
-          onSubmit={() => apply(pending.body, pending.id)}
+          onSubmit={() => apply(pending.body, pending.version)}
         />
       )}
     </div>

@@ -24,6 +24,7 @@ import {
   linkTo,
   RequestDialog,
   Table,
+  useShown,
 } from "../ui/mod.ts";
 
 const REFRESH_MS = 3000;
@@ -58,7 +59,14 @@ export function TransactionsPage(): JSX.Element {
                 <Table kind="transactions" columns={columnsOf(may, choose)} rows={transactions} />
               </div>
             )}
-          {selected !== null && <AbortDialog transaction={selected} onClose={close} />}
+          {selected !== null && (
+            <AbortDialog
+              transaction={transactions.find(({ producerId, state }) =>
+                producerId === selected.producerId && state === selected.state
+              ) ?? selected}
+              onClose={close}
+            />
+          )}
         </>
       )}
     </ItemPage>
@@ -85,38 +93,47 @@ function columnsOf(may: May, onAbort: (transaction: Transaction) => void): Colum
       ({ timeoutMs }) => timeoutMs === null ? "never" : durationText(timeoutMs),
       "number",
     ],
-    ["Blocked partitions", ({ waiting }) => <Waiting waiting={waiting} />],
+    ["Blocks", (row) => <Blocked {...row} />],
     ["Action", abort],
   ];
 }
 
-function Waiting({ waiting }: Pick<Transaction, "waiting">): JSX.Element {
-  if (waiting.length === 0) return <span class="quiet">none</span>;
-  const sorted = waiting.toSorted((a, b) => a.partition.localeCompare(b.partition));
+function Blocked({ groups, partitions, waiting }: Transaction): JSX.Element {
+  if (groups.length + partitions.length === 0) return <span class="quiet">nothing</span>;
+  const links = (prefix: string, names: readonly string[], route: readonly string[]) =>
+    names.map((name, i) => (
+      <span key={name}>
+        <span class="quiet">{i === 0 ? prefix : ", "}</span>
+        <a href={linkTo([...route, name])}>{name}</a>
+      </span>
+    ));
+  const rowOf = (partition: string) => {
+    const topic = partition.split("/")[0]!;
+    const row = waiting.find((each) => each.partition === partition);
+    return (
+      <li key={partition}>
+        <a href={linkTo(["topics", topic])}>{partition}</a>
+        {row && <span class="quiet">{` · ${counted(row.messageCount, "unstable message")}`}</span>}
+        {links(", blocking ", row?.groups ?? [], ["groups"])}
+        {links(", holding the jobs of ", row?.queues ?? [], ["queues", topic])}
+      </li>
+    );
+  };
   return (
     <ul>
-      {sorted.slice(0, SHOWN_MAX).map(({ groups, messageCount, partition }) => (
-        <li key={partition}>
-          <a href={linkTo(["topics", partition.split("/")[0]!])}>{partition}</a>
-          <span class="quiet">{` · ${counted(messageCount, "unstable message")}`}</span>
-          {groups?.map((group, i) => (
-            <span key={group}>
-              <span class="quiet">{i === 0 ? ", blocking " : ", "}</span>
-              <a href={linkTo(["groups", group])}>{group}</a>
-            </span>
-          ))}
-        </li>
-      ))}
-      {waiting.length > SHOWN_MAX && (
-        <li class="quiet">and {counted(waiting.length - SHOWN_MAX, "other partition")}</li>
+      {groups.length > 0 && <li>{links("the offsets of ", groups, ["groups"])}</li>}
+      {partitions.toSorted().slice(0, SHOWN_MAX).map(rowOf)}
+      {partitions.length > SHOWN_MAX && (
+        <li class="quiet">and {counted(partitions.length - SHOWN_MAX, "other partition")}</li>
       )}
     </ul>
   );
 }
 
 function AbortDialog(
-  { onClose, transaction }: { transaction: Transaction; onClose: () => void },
+  { onClose, ...props }: { transaction: Transaction; onClose: () => void },
 ): JSX.Element {
+  const transaction = useShown(props.transaction);
   return (
     <RequestDialog
       title={`Abort the transaction of ${nameOf(transaction)}?`}
@@ -127,8 +144,9 @@ function AbortDialog(
       version={transaction.version}
     >
       <p>
-        Consumers with read_committed isolation skip its messages. If its producer is still running,
-        it is fenced.
+        It has been open for{" "}
+        {durationText(transaction.openMs)}. Consumers with read_committed isolation skip its
+        messages. If its producer is still running, it is fenced.
       </p>
     </RequestDialog>
   );

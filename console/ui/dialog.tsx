@@ -23,17 +23,20 @@ export interface DialogProps {
   isDisabled?: boolean;
   /** The action has succeeded and can be repeated. The Cancel button then reads "Done". */
   isDone?: boolean;
+  /** Closing the dialog ends its action. */
+  isCancellable?: boolean;
   children: ComponentChildren;
   onClose: () => void;
   /** Performs the action. If it fails, the dialog stays open and shows the error. */
   onSubmit?: () => Promise<void> | void;
 }
 
-/** A modal form. Escape closes it, except while its action runs, which can't be canceled. */
+/** A modal form. Escape closes it, except while an action runs that can't be cancelled. */
 export function Dialog(props: DialogProps): JSX.Element {
   const { action, children, isDangerous, isDisabled, isDone, onClose, onSubmit, title } = props;
   const element = useRef<HTMLDialogElement>(null);
   const { isBusy, problem, run: submit } = useAction<Event>(async () => await onSubmit?.());
+  const isLocked = isBusy && !props.isCancellable;
   useLayoutEffect(() => {
     const opener = document.activeElement as HTMLElement | null;
     element.current!.showModal();
@@ -43,19 +46,19 @@ export function Dialog(props: DialogProps): JSX.Element {
   return (
     <dialog
       ref={element}
-      onCancel={(event) => isBusy && event.preventDefault()}
+      onCancel={(event) => isLocked && event.preventDefault()}
       onClose={onClose}
       aria-label={title}
     >
       <form onSubmit={submit} onClickCapture={ignoreDoubleClick}>
         <header>
           <h2>{title}</h2>
-          {!isBusy && <IconButton icon="close" label="Close" onClick={onClose} />}
+          {!isLocked && <IconButton icon="close" label="Close" onClick={onClose} />}
         </header>
         <div class="dialog-content">{children}</div>
         {problem !== null && <Notice isWarning>{problem}</Notice>}
         <footer>
-          <button type="button" disabled={isBusy} onClick={onClose}>
+          <button type="button" disabled={isLocked} onClick={onClose}>
             {isDone || action === undefined ? "Done" : "Cancel"}
           </button>
           {action !== undefined && (

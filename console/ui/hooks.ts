@@ -4,8 +4,9 @@
  * @module
  */
 
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { asRequestError } from "../api/request.ts";
+import { PollStatusContext, useRevision } from "../api/polling.ts";
 
 /** Listens for an event while the component is mounted. Calls the listener of the latest render. */
 export function useListener<E extends Event>(
@@ -30,6 +31,7 @@ export function useAction<Input>(
   action: (input: Input) => Promise<void>,
 ): { run: (input: Input) => void; isBusy: boolean; problem: string | null } {
   const [problem, setProblem] = useState<string | null>(null);
+  const status = useContext(PollStatusContext);
   const [isBusy, setBusy] = useState(false);
   // The second click of a double click can come before the render that disables the button.
   const isRunning = useRef(false);
@@ -39,7 +41,11 @@ export function useAction<Input>(
     isRunning.current = true;
     setBusy(true);
     setProblem(null);
-    await action(input).catch((error) => setProblem(asRequestError(error).message));
+    await action(input).catch(async (cause) => {
+      const { code, message } = asRequestError(cause);
+      if (code === "changed") await status.revise();
+      setProblem(message);
+    });
     isRunning.current = false;
     setBusy(false);
   };
@@ -47,9 +53,9 @@ export function useAction<Input>(
 }
 
 /**
- * Returns the value of the first render. A confirmation shows and sends this one, so that a poll
- * can't change what the user agrees to.
+ * Returns the value of the first render, or of the latest refusal. A confirmation shows and sends
+ * this one, so that a poll can't change what the user agrees to.
  */
 export function useShown<T>(value: T): T {
-  return useRef(value).current;
+  return useMemo(() => value, [useRevision()]);
 }

@@ -68,6 +68,7 @@ const TEXTS: Readonly<Record<string, { title: string; text?: string }>> = {
   forbidden: { title: "You are not authorized to view this page" },
   unauthenticated: { title: "Login required" },
   unknownTopic: { title: "Topic not found", text: "Check the name. It may have been deleted." },
+  unknownPartition: { title: "Partition not found" },
   topicRecreated: { title: "This topic was deleted", text: "A new topic has the same name." },
   unknownGroup: { title: "Group not found", text: "Check the name. It may have been deleted." },
   partitionRequired: {
@@ -81,7 +82,9 @@ const TEXTS: Readonly<Record<string, { title: string; text?: string }>> = {
 export function Failure(
   { error, onRetry }: { error: RequestError; onRetry?: () => void },
 ): JSX.Element {
-  const { text = error.message, title } = TEXTS[error.code] ?? { title: "Request failed" };
+  const isPartition = error.code === "unknownTopic" && error.message.includes("has no partition");
+  const { text = error.message, title } = TEXTS[isPartition ? "unknownPartition" : error.code] ??
+    { title: "Request failed" };
   return (
     <div class="notice" role="alert">
       <h2>{title}</h2>

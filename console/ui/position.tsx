@@ -7,8 +7,8 @@
 
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { type OffsetMove, offsetsOf } from "../../server/common/message_count.ts";
-import { apiPath, asRequestError, request } from "../api/mod.ts";
+import type { OffsetMove } from "../../server/common/message_count.ts";
+import { apiPath, asRequestError, request, useRevision } from "../api/mod.ts";
 import { Choice, Input, Select } from "./controls.tsx";
 import { Field } from "./dialog.tsx";
 
@@ -35,18 +35,20 @@ export interface OffsetResetOptions {
 }
 
 /**
- * Returns the form fields, the result of their dry run, and the request body that applies exactly
- * that result.
+ * Returns the form fields, the chosen kind of position, and the result of their dry run.
  */
 export function useOffsetReset<Changes extends { changes: readonly OffsetMove[] }>(
   { isPaused, label, partitions, path, targets = TARGETS, topic }: OffsetResetOptions,
-): { fields: JSX.Element; body: object; preview: DryRun<Changes> } {
+): { fields: JSX.Element; preview: DryRun<Changes>; target: Target } {
   const [selected, setPartition] = useState("");
   // The selected partition may not exist in a newly chosen topic.
-  const partition = partitions.some((each) => `${each.partition}` === selected) ? selected : "";
+  const isListed = partitions.some((each) => `${each.partition}` === selected);
   const labels = Object.values(targets);
   const [chosen, setChosen] = useState(labels[0]!);
   const target = Object.keys(targets)[labels.indexOf(chosen)] as Target;
+  // An offset belongs to one partition.
+  const all = target === "offset" && partitions.length > 1 ? [] : [["", "All"] as const];
+  const partition = isListed ? selected : all[0]?.[0] ?? `${partitions[0]!.partition}`;
   const [time, setTime] = useState("");
   const [offset, setOffset] = useState("");
   const [shift, setShift] = useState("");
@@ -55,7 +57,7 @@ export function useOffsetReset<Changes extends { changes: readonly OffsetMove[] 
       {partitions.length > 1 && (
         <Field label="Partition">
           <Select
-            options={[["", "All"], ...partitions.map(({ partition }) => `${partition}`)]}
+            options={[...all, ...partitions.map(({ partition }) => `${partition}`)]}
             value={partition}
             onChange={setPartition}
           />
@@ -104,7 +106,7 @@ export function useOffsetReset<Changes extends { changes: readonly OffsetMove[] 
   const scope = { topic, partition: partition === "" ? undefined : Number(partition) };
   const body = positions[target] && { ...scope, ...positions[target] };
   const preview = useDryRun<Changes>(apiPath(path), isPaused ? null : body);
-  return { fields, preview, body: { topic, offsets: offsetsOf(preview.value?.changes ?? []) } };
+  return { fields, preview, target };
 }
 
 /** The result of a dry run. Both fields are `null` until the response arrives. */
@@ -113,7 +115,7 @@ export type DryRun<T> = { value: T | null; problem: string | null };
 /** Posts the body with `dryRun` whenever it changes. */
 export function useDryRun<T>(path: string, body: object | null): DryRun<T> {
   const [state, setState] = useState<DryRun<T> & { key: string } | null>(null);
-  const key = JSON.stringify([path, body]);
+  const key = JSON.stringify([path, body, useRevision()]);
   useEffect(() => {
     setState(null);
     if (body === null) return;

@@ -37,8 +37,21 @@ export function aclEntryOf(
   return { operation, resource, name: resource === "cluster" ? "" : name };
 }
 
-/** @throws {Error} if the ACL names topics that can't exist. The node would store it. */
+const CONFIG_OPERATIONS = ["describeConfigs", "alterConfigs", "all"] as const;
+
+/** The operations that have a meaning on each type of resource. */
+export const OPERATIONS_OF: Readonly<
+  Record<AclBinding["resource"], readonly AclBinding["operation"][]>
+> = {
+  topic: ["read", "write", "create", "delete", "alter", "describe", ...CONFIG_OPERATIONS],
+  group: ["read", "delete", "describe", ...CONFIG_OPERATIONS],
+  cluster: ["describe", "create", "alter", ...CONFIG_OPERATIONS],
+  transactionalId: ["write", "describe", "all"],
+};
+
+/** @throws {Error} if the ACL's name is a mistake that the node would store. */
 export function checkAcl({ name, resource }: AclBinding): void {
+  if (name !== name.trim()) throw new Error("Remove the space before or after the name.");
   if (resource !== "topic" || /^[\w.-]{0,249}\*?$/.test(name)) return;
   throw new Error(
     `No topic can be named “${name}”. Enter one name or one prefix, such as orders or shop.*, ` +

@@ -44,7 +44,14 @@ export function GrantDialog({ onClose }: { onClose: () => void }): JSX.Element {
       // Without this header, the request would change the password of an existing user with this
       // name.
       const headers = created.current === name ? {} : { "if-none-match": "*" };
-      await request(apiPath(["users", name]), { method: "PUT", headers, body: { password } });
+      await request(apiPath(["users", name]), { method: "PUT", headers, body: { password } })
+        .catch((error) => {
+          const { message, status } = asRequestError(error);
+          if (status !== 409 && status !== 412) throw error;
+          throw new Error(
+            `No ACLs were granted: ${message}. To grant them to that user, clear the password.`,
+          );
+        });
       created.current = name;
     }
     if (add.length > 0) {

@@ -7,9 +7,10 @@
 import type { JSX } from "preact";
 import { useContext, useState } from "preact/hooks";
 import {
+  EVERYONE,
   isUserName,
-  OPERATIONS,
   PASSWORD_ENDS_CERTIFICATE,
+  RESERVED_PRINCIPALS,
   RESOURCES,
 } from "../../server/common/acls.ts";
 import {
@@ -24,31 +25,34 @@ import {
   bytesText,
   count,
   DeleteDialog,
+  Dialog,
   Field,
   IconButton,
   Input,
   ItemPage,
+  linkTo,
   Notice,
   RequestDialog,
   Select,
   Table,
   useAction,
+  useShown,
 } from "../ui/mod.ts";
-import { aclEntryOf, checkAcl, isSame, targetText } from "./acls.ts";
+import { aclEntryOf, aclsText, checkAcl, isSame, OPERATIONS_OF, targetText } from "./acls.ts";
 
 const REFRESH_MS = 10_000;
 
 /** Shows and edits a user's ACLs, changes the password, and removes the user. */
 export function UserPage({ name }: { name: string }): JSX.Element {
   const polled = usePolled<User>(apiPath(["users", name]), REFRESH_MS);
-  /** The open dialog, with the user as the page showed it at that time. */
-  const [open, setOpen] = useState<
-    { dialog: "password" | "remove" | AclBinding; user: User } | null
-  >(null);
-  const setDialog = (dialog: "password" | "remove" | AclBinding) =>
-    setOpen({ dialog, user: polled.value! });
+  const everyone = usePolled<User>(
+    RESERVED_PRINCIPALS.includes(name) ? null : apiPath(["users", EVERYONE]),
+    REFRESH_MS,
+  );
+  const [dialog, setDialog] = useState<"password" | "remove" | AclBinding | null>(null);
+  const shared = everyone.error === null ? everyone.value?.acls ?? [] : [];
   const close = () => {
-    setOpen(null);
+    setDialog(null);
     polled.refresh();
   };
   const { problem, run: grant } = useAction(async (acl: AclBinding) => {
@@ -76,16 +80,24 @@ export function UserPage({ name }: { name: string }): JSX.Element {
         </>
       }
     >
-      {({ acls, quota }) => (
+      {(user) => (
         <div class="scroll">
           {problem !== null && <Notice isWarning>{problem}</Notice>}
-          <AclTable acls={acls} onRemove={setDialog} />
-          <NewAcl acls={acls} onAdd={grant} />
-          <Quotas quota={quota} />
-          {open?.dialog === "password" && <PasswordDialog user={open.user} onClose={close} />}
-          {open?.dialog === "remove" && <RemoveDialog user={open.user} onClose={close} />}
-          {typeof open?.dialog === "object" && (
-            <RevokeDialog acl={open.dialog} user={open.user} onClose={close} />
+          <AclTable acls={user.acls} onRemove={setDialog} />
+          {shared.length > 0 && (
+            <p>
+              Like{" "}
+              <a href={linkTo(["users", EVERYONE])}>all who log in</a>, it also has these rights:
+              {" "}
+              {aclsText(shared)}.
+            </p>
+          )}
+          <NewAcl acls={user.acls} onAdd={grant} />
+          <Quotas quota={user.quota} />
+          {dialog === "password" && <PasswordDialog user={user} onClose={close} />}
+          {dialog === "remove" && <RemoveDialog user={user} onClose={close} />}
+          {dialog !== null && typeof dialog === "object" && (
+            <RevokeDialog acl={dialog} user={user} onClose={close} />
           )}
         </div>
       )}
@@ -122,7 +134,7 @@ function Quotas({ quota }: Pick<User, "quota">): JSX.Element {
 function AclTable(
   { onRemove, acls }: { acls: readonly AclBinding[]; onRemove: (acl: AclBinding) => void },
 ): JSX.Element {
-  if (acls.length === 0) return <p class="quiet">This user has no ACLs.</p>;
+  if (acls.length === 0) return <p class="quiet">This user has no ACLs of its own.</p>;
   const revoke = (acl: AclBinding) => (
     <IconButton
       icon="close"
@@ -146,9 +158,11 @@ function AclTable(
 function NewAcl(
   { onAdd, acls }: { acls: readonly AclBinding[]; onAdd: (acl: AclBinding) => void },
 ): JSX.Element {
-  const [operation, setOperation] = useState<AclBinding["operation"]>("read");
+  const [chosen, setOperation] = useState<AclBinding["operation"]>("read");
   const [resource, setResource] = useState<AclBinding["resource"]>("topic");
   const [name, setName] = useState("");
+  const operations = OPERATIONS_OF[resource];
+  const operation = operations.includes(chosen) ? chosen : operations[0]!;
   const acl = aclEntryOf(operation, resource, name);
   const add = (event: Event) => {
     event.preventDefault();
@@ -157,7 +171,7 @@ function NewAcl(
   };
   return (
     <form class="new-acl" onSubmit={add}>
-      <Select label="Operation" options={OPERATIONS} value={operation} onChange={setOperation} />
+      <Select label="Operation" options={operations} value={operation} onChange={setOperation} />
       <Select label="Resource" options={RESOURCES} value={resource} onChange={setResource} />
       {resource !== "cluster" && (
         <Input
@@ -178,7 +192,8 @@ interface DialogProps {
   onClose: () => void;
 }
 
-function RemoveDialog({ onClose, user: { canLogIn, name, version } }: DialogProps): JSX.Element {
+function RemoveDialog({ onClose, user }: DialogProps): JSX.Element {
+  const { canLogIn, name, version } = useShown(user);
   return (
     <DeleteDialog
       path={["users", name]}
@@ -205,38 +220,47 @@ function RevokeDialog({ acl, onClose, user }: DialogProps & { acl: AclBinding })
       onClose={onClose}
       path={["users", user.name, "acls"]}
       body={{ remove: [acl] }}
-      version={user.version}
+      version={useShown(user.version)}
     >
       <p>This revokes “{acl.operation} {targetText(acl)}” at once, also for connected clients.</p>
     </RequestDialog>
   );
 }
 
-function PasswordDialog({ onClose, user: { canLogIn, name, version } }: DialogProps): JSX.Element {
-  const isFirst = !canLogIn;
+function PasswordDialog({ onClose, user }: DialogProps): JSX.Element {
+  const { canLogIn, name, version } = useShown(user);
   const hasClientCa = useContext(SessionContext)?.hasClientCa;
   const [password, setPassword] = useState("");
+  const [repeated, setRepeated] = useState("");
+  const [isDone, setDone] = useState(false);
+  const change = async () => {
+    if (repeated !== password) throw new Error("The two passwords differ.");
+    await request(apiPath(["users", name]), { method: "PUT", body: { password }, version });
+    setDone(true);
+  };
+  const title = `New password for ${name}`;
+  if (isDone) {
+    return (
+      <Dialog title={title} onClose={onClose}>
+        <Notice>The new password is in effect.</Notice>
+      </Dialog>
+    );
+  }
+  const input = { type: "password", required: true, autocomplete: "new-password" } as const;
   return (
-    <RequestDialog
-      title={`New password for ${name}`}
-      action={isFirst ? "Add password" : "Change password"}
+    <Dialog
+      title={title}
+      action={canLogIn ? "Change password" : "Add password"}
       onClose={onClose}
-      method="PUT"
-      path={["users", name]}
-      body={{ password }}
-      version={version}
+      onSubmit={change}
     >
       <Field label="Password" hint="Sessions that used the old password are closed.">
-        <Input
-          type="password"
-          autofocus
-          required
-          autocomplete="new-password"
-          value={password}
-          onText={setPassword}
-        />
+        <Input {...input} autofocus value={password} onText={setPassword} />
       </Field>
-      {isFirst && hasClientCa && <Notice isWarning>{PASSWORD_ENDS_CERTIFICATE}</Notice>}
-    </RequestDialog>
+      <Field label="Repeat it">
+        <Input {...input} value={repeated} onText={setRepeated} />
+      </Field>
+      {!canLogIn && hasClientCa && <Notice isWarning>{PASSWORD_ENDS_CERTIFICATE}</Notice>}
+    </Dialog>
   );
 }

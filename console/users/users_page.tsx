@@ -39,19 +39,25 @@ export function UsersPage(): JSX.Element {
           <Icon name="plus" />Grant access
         </button>
       }
-      isCreatedExternally
-      whenEmpty={
-        <Empty title="Authentication is disabled">
-          <p>
-            The cluster has no users, so any client that can reach a node has full access. To
-            require authentication, create the first user on a node's host:
-          </p>
-          <pre class="command">
+      isCreatedExternally={session?.isClusterOpen ?? false}
+      whenEmpty={!session?.isClusterOpen
+        ? (
+          <Empty title="No users yet">
+            <p>Clients log in with the cluster password, which gives full access.</p>
+          </Empty>
+        )
+        : (
+          <Empty title="Authentication is disabled">
+            <p>
+              The cluster has no users, so any client that can reach a node has full access. To
+              require authentication, create the first user on a node's host:
+            </p>
+            <pre class="command">
             {"walrus cli --data-dir DIRECTORY users add NAME\n" +
               "walrus cli --data-dir DIRECTORY grant NAME alter cluster"}
-          </pre>
-        </Empty>
-      }
+            </pre>
+          </Empty>
+        )}
     >
       {isCreating && <GrantDialog onClose={() => setCreating(false)} />}
     </ListView>

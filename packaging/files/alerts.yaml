@@ -108,7 +108,7 @@ groups:
           summary: "{{ $value }} segments have no complete copy"
           description: >-
             Consumers stop at the damage. `walrus cli damage list` shows the topics, offsets and times,
-            and `walrus cli damage accept` gives them up.
+            and `walrus cli damage accept --all` gives them up.
           runbook_url: docs/operating/runbooks/disks.md#lost-messages
 
       - alert: WalrusCorruptData
@@ -332,7 +332,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize }} messages in {{ $labels.topic }} were dead-lettered by queue {{ $labels.queue }}"
-          description: "The dead letters' headers contain the reason. Fix the cause, then run `walrus cli queues redrive`. `queues discard` drops them."
+          description: "The dead letters' headers contain the reason. Fix the cause, then run `walrus cli queues redrive TOPIC QUEUE --all`. `queues discard` drops them."
           runbook_url: docs/operating/runbooks/queues.md#dead-letters
 
       - alert: WalrusQueueLostMessages

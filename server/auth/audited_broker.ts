@@ -81,18 +81,18 @@ export function auditedBroker(broker: Broker, client: AuditedClient): Broker {
       const details = textOf({ replicationFactor, assignedPartitions: assignments?.length ?? 0 });
       return audit(() => broker.reassign(name, target), ["reassign topic", name, details]);
     },
-    deleteTopic: (name, id) => audit(() => broker.deleteTopic(name, id), ["delete topic", name]),
-    deleteRecords: (name, offset, id) =>
+    deleteTopic: (name, how) => audit(() => broker.deleteTopic(name, how), ["delete topic", name]),
+    deleteRecords: (name, offset, how) =>
       audit(
-        () => broker.deleteRecords(name, offset, id),
+        () => broker.deleteRecords(name, offset, how),
         ["delete messages", name, `before offset ${offset}`],
       ),
     resetGroup: (name, target) =>
       audit(
         () => broker.resetGroup(name, target),
-        !target.isDryRun && ["reset offsets", name, textOf(target)],
+        !target.isDryRun && ["reset offsets", name, textOf({ ...target, expected: undefined })],
       ),
-    deleteGroup: (name) => audit(() => broker.deleteGroup(name), ["delete group", name]),
+    deleteGroup: (name, how) => audit(() => broker.deleteGroup(name, how), ["delete group", name]),
     deleteGroupOffsets: (name, all) =>
       audit(() => broker.deleteGroupOffsets(name, all), ["delete offsets", name, all.join(" ")]),
     changeNodeSettings: (node, changes, options) =>
@@ -186,8 +186,13 @@ function auditedQueues(queues: QueueApi, audit: Audit): QueueApi {
     discard: (name, offset) =>
       audit(
         () => queues.discard(name, offset),
-        change("discard dead letters", name, { offset: offset ?? "all" }),
+        change(
+          "discard dead letters",
+          name,
+          typeof offset === "number" ? { offset } : offset ?? { offset: "all" },
+        ),
       ),
+    acceptLoss: (name) => audit(() => queues.acceptLoss(name), change("accept loss", name)),
     redriveMessages: (name, options) =>
       audit(() => queues.redriveMessages(name, options), change("redrive dead letters", name)),
     redriveSingle: (name, options) =>
@@ -196,8 +201,12 @@ function auditedQueues(queues: QueueApi, audit: Audit): QueueApi {
         change("redrive dead letter", name, { offset: options.deadLetterOffset }),
       ),
     purge: (name, before) => audit(() => queues.purge(name, before), change("purge queue", name)),
-    configure: (name, changes) =>
-      audit(() => queues.configure(name, changes), ["alter queue", name, changesText(changes)]),
+    configure: (name, changes, how) =>
+      audit(() => queues.configure(name, changes, how), [
+        "alter queue",
+        name,
+        changesText(changes),
+      ]),
     delete: (name, how) => audit(() => queues.delete(name, how), change("delete queue", name)),
   };
 }
@@ -219,10 +228,10 @@ function auditedUsers(users: UserApi, audit: Audit): UserApi {
       ),
     removeCredential: (name, kind) =>
       audit(() => users.removeCredential(name, kind), ["alter user", name, `removed ${kind}`]),
-    remove: (name) => audit(() => users.remove(name), ["remove user", name]),
-    alterAcls: (name, change) =>
+    remove: (name, how) => audit(() => users.remove(name, how), ["remove user", name]),
+    alterAcls: (name, change, how) =>
       audit(
-        () => users.alterAcls(name, change),
+        () => users.alterAcls(name, change, how),
         acls("grant", name, change.add),
         acls("revoke", name, change.remove),
       ),

@@ -30,8 +30,8 @@ import {
 import { Authorizer, type Caller } from "./authorizer.ts";
 import { throttledBroker } from "./call_costs.ts";
 import {
-  visibleGroup,
   visibleGroups,
+  visibleInspection,
   visibleLagHistory,
   visibleMetrics,
   visibleOpenTransactions,
@@ -153,7 +153,7 @@ function withAcls(check: Authorizer): Broker {
     // A reassignment moves data between nodes, so `alter` on the topic is not sufficient. Kafka has
     // the same rule.
     reassign: async (name, target) => await cluster("alter").reassign(name, target),
-    deleteTopic: async (name, id) => await topic("delete", name).deleteTopic(name, id),
+    deleteTopic: async (name, how) => await topic("delete", name).deleteTopic(name, how),
     deleteRecords: async (name, ...rest) =>
       await topic("delete", name).deleteRecords(name, ...rest),
 
@@ -196,7 +196,7 @@ function withAcls(check: Authorizer): Broker {
     },
     async inspectGroup(name) {
       const report = await group("describe", name).inspectGroup(name);
-      return report && visibleGroup(check, report);
+      return report && visibleInspection(check, report);
     },
     lagHistory: async (...args) => visibleLagHistory(check, await loggedIn().lagHistory(...args)),
     async queueHistory(name) {
@@ -206,7 +206,7 @@ function withAcls(check: Authorizer): Broker {
     describeGroup: async (name) => await group("describe", name).describeGroup(name),
     resetGroup: async (name, target) =>
       await consumer(name, [target.topic]).resetGroup(name, target, owned({})),
-    deleteGroup: async (name) => await group("delete", name).deleteGroup(name),
+    deleteGroup: async (name, how) => await group("delete", name).deleteGroup(name, how),
     async deleteGroupOffsets(name, partitions) {
       group("delete", name);
       return await forAuthorized(
@@ -297,6 +297,7 @@ function authorizedPartitions(check: Authorizer): Broker["partitions"] {
     recentCounts: async (name, ...rest) =>
       await topic("write", name).partitions.recentCounts(name, ...rest),
     isKnown: (name) => partitions.isKnown(name),
+    retentionMsOf: (name) => topic("write", name).partitions.retentionMsOf(name),
     // This call only chooses a partition. The append itself is authorized.
     forConnection: (name, connection) => partitions.forConnection(name, connection),
     forKey: (name, message) => asWriter(check, name, () => partitions.forKey(name, owned(message))),

@@ -106,7 +106,10 @@ const RESULTS: Readonly<Record<string, unknown>> = {
       transactionalId: "app",
       partitions: ["logs", "secret"],
       groups: ["billing", "secret"],
-      waiting: [{ partition: "logs", groups: ["billing", "secret"] }, { partition: "secret" }],
+      waiting: [
+        { partition: "logs", groups: ["billing", "secret"], queues: ["billing", "secret"] },
+        { partition: "secret" },
+      ],
     },
     { transactionalId: "secret", partitions: ["logs"], groups: [], waiting: [] },
     {
@@ -161,6 +164,7 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "queues.redriveSingle": [QUEUE, { deadLetterOffset: 0 }],
   ...Object.fromEntries(
     [
+      "acceptLoss",
       "acknowledge",
       "create",
       "decide",

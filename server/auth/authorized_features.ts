@@ -12,6 +12,7 @@ import type { TransactionAdminApi, TransactionApi } from "../features/transactio
 import type { Authorizer } from "./authorizer.ts";
 import { visibleTransactions } from "./visible_reports.ts";
 import type { Mirrors } from "../features/mirror/mod.ts";
+import type { Expecting } from "../common/mod.ts";
 
 /** Authorizes the requests of group members. */
 export function authorizedGroups(check: Authorizer): GroupApi {
@@ -152,6 +153,7 @@ export function authorizedQueues(check: Authorizer): QueueApi {
     unfinished: async (name, partition) => await worker(name).unfinished(owned(name), partition),
     decide: async (name, ...rest) => await worker(name).decide(owned(name), ...rest),
     discard: async (name, offset) => await worker(name).discard(owned(name), offset),
+    acceptLoss: async (name) => await worker(name).acceptLoss(owned(name)),
     redriveMessages: async (name, options) =>
       await worker(name).redriveMessages(owned(name), { ...options, ...redrive(name) }),
     redriveSingle: async (name, options) =>
@@ -176,12 +178,12 @@ export function authorizedQueues(check: Authorizer): QueueApi {
       await group("describeConfigs", name).queues.explicitSettings(name),
     // ⛔ Require topic ACLs too, because queue settings control where messages are copied and when
     // they are dropped.
-    async configure(queue, changes) {
+    async configure(queue, changes, options) {
       const { queues } = group("alterConfigs", queue);
       const deadLetters = changes[GROUP_SETTINGS.deadLetterTopic.name];
       if (deadLetters) topic("write", deadLetters);
       for (const each of await queues.list({ queue })) topic("read", each.topic);
-      await queues.configure(queue, changes, owned({ chooser: caller.grantee }));
+      await queues.configure(queue, changes, owned({ ...options, chooser: caller.grantee }));
     },
     async delete(name, options) {
       group("delete", name.queue);
@@ -246,15 +248,16 @@ export function authorizedMirrors({ cluster }: Authorizer): Mirrors {
 /** Only superusers can list and change users. */
 export function authorizedUsers({ caller, cluster, superuser }: Authorizer): UserApi {
   // The cluster password and the owner token need no ACL, so they can undo such a change.
-  const options = () => ({ keepsSuperuser: caller.grantee !== null });
+  const options = (how?: Expecting) => ({ ...how, keepsSuperuser: caller.grantee !== null });
   return {
     list: async () => await cluster("alter").users.list(),
     put: async (...args) => await superuser().users.put(...args),
     rotatePassword: async (...args) => await superuser().users.rotatePassword(...args),
     removeCredential: async (name, mechanism) =>
       await superuser().users.removeCredential(name, mechanism, options()),
-    remove: async (name) => await superuser().users.remove(name, options()),
-    alterAcls: async (name, change) => await superuser().users.alterAcls(name, change, options()),
+    remove: async (name, how) => await superuser().users.remove(name, options(how)),
+    alterAcls: async (name, change, how) =>
+      await superuser().users.alterAcls(name, change, options(how)),
   };
 }
 

@@ -140,7 +140,15 @@ const COMPONENT_COSTS: {
     Broker[Name]
   >;
 } = {
-  partitions: free("allOf", "onlyOf", "isKnown", "forConnection", "forKey", "recentCounts"),
+  partitions: free(
+    "allOf",
+    "onlyOf",
+    "isKnown",
+    "retentionMsOf",
+    "forConnection",
+    "forKey",
+    "recentCounts",
+  ),
   // Never reject a heartbeat. The coordinator throttles the writes that heartbeats cause.
   groups: {
     ...free("coordinator", "list", "fetchOffsets", "mustBeMember"),

@@ -10,7 +10,12 @@
 
 import type { BackgroundJobReport, GroupReport, TransactionsReport } from "../common/mod.ts";
 import type { MetricTable, ResourceLabels } from "../metrics/mod.ts";
-import { type LagHistory, type NodeStatus, totalLagOf } from "../reports/mod.ts";
+import {
+  type InspectedGroup,
+  type LagHistory,
+  type NodeStatus,
+  totalLagOf,
+} from "../reports/mod.ts";
 import type { TransactionReport } from "../features/transactions/mod.ts";
 import type { Authorizer } from "./authorizer.ts";
 import type { MirrorReport } from "../features/mirror/mod.ts";
@@ -34,6 +39,17 @@ export function visibleGroup<Report extends GroupReport>(
   const positions = report.positions.filter(isVisible);
   const topics = report.topics.filter(isVisible);
   return { ...report, positions, topics, lag: totalLagOf(topics) };
+}
+
+/** Like {@link visibleGroup}, and omits a transactional id that the caller cannot describe. */
+export function visibleInspection(authorizer: Authorizer, report: InspectedGroup): InspectedGroup {
+  const { heldBy } = report;
+  const isHidden = heldBy &&
+    !authorizer.may("describe", "transactionalId", heldBy.transactionalId!);
+  return visibleGroup(
+    authorizer,
+    isHidden ? { ...report, heldBy: { ...heldBy, transactionalId: null } } : report,
+  );
 }
 
 /** Omits the series of the groups and topics that the caller cannot describe. */
@@ -141,7 +157,11 @@ export function visibleOpenTransactions(
     partitions: row.partitions.filter(canDescribeTopic),
     groups: row.groups.filter(canDescribeGroup),
     waiting: row.waiting.filter(({ partition }) => canDescribeTopic(partition))
-      .map((each) => ({ ...each, groups: each.groups && each.groups.filter(canDescribeGroup) })),
+      .map((each) => ({
+        ...each,
+        groups: each.groups && each.groups.filter(canDescribeGroup),
+        queues: each.queues.filter(canDescribeGroup),
+      })),
   })).filter(({ partitions, transactionalId: id }) =>
     id === null ? partitions.length > 0 : authorizer.may("describe", "transactionalId", id)
   );

@@ -44,6 +44,7 @@ import type { DescribedGroup, GroupApi } from "../features/groups/mod.ts";
 import type {
   DeletedMessages,
   DescribedSetting,
+  Expecting,
   GroupReport,
   NodeReport,
   OffsetChange,
@@ -219,8 +220,12 @@ export interface Broker {
   createTopic(topic: string, spec: NewTopic, options?: ChangeOptions): Promise<TopicDescription>;
   /** Increases the topic's partition count to `count`. */
   addPartitions(topic: string, count: number, options?: ChangeOptions): Promise<void>;
-  /** Replaces the given topic settings. */
-  changeSettings(topic: string, settings: SettingChanges, options?: ChangeOptions): Promise<void>;
+  /** Replaces the given topic settings. Returns whether that has changed any. */
+  changeSettings(
+    topic: string,
+    settings: SettingChanges,
+    options?: ChangeOptions,
+  ): Promise<boolean>;
   /**
    * Validates changes to topic settings without applying them, and counts the messages that they
    * would delete.
@@ -231,11 +236,11 @@ export interface Broker {
    */
   reassign(topic: string, target: ReassignmentTarget): Promise<void>;
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
-  deleteTopic(topic: string, topicId?: string | null): Promise<void>;
+  deleteTopic(topic: string, expecting?: Expecting): Promise<void>;
   /**
    * Advances the log start offset to exactly `offset`, and returns the resulting log start offset.
    */
-  deleteRecords(partition: string, offset: number, topicId?: string): Promise<number>;
+  deleteRecords(partition: string, offset: number, expecting?: Expecting): Promise<number>;
 
   // Topic metadata
 
@@ -296,7 +301,7 @@ export interface Broker {
   /** Resets the offsets of an empty group atomically. */
   resetGroup(group: string, target: ResetTarget, options?: Owned): Promise<OffsetChange[]>;
   /** Deletes an empty group with its offsets. */
-  deleteGroup(group: string): Promise<void>;
+  deleteGroup(group: string, expecting?: Expecting): Promise<void>;
   /**
    * Deletes the offsets of partitions that no member consumes. Returns an error or `null` for each.
    */

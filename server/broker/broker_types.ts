@@ -77,6 +77,7 @@ export interface SelectedTopics {
     /** One row per partition. */
     readonly rows: readonly PartitionRow[];
     readonly description: TopicDescription;
+    readonly version: string;
   }[];
   /** Total number of topics that match the search. */
   readonly total: number;

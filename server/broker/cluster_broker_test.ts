@@ -63,6 +63,7 @@ class StaleNode {
         this.state.apply(command, []);
         return Promise.resolve();
       },
+      requireLocally: () => {},
       refresh: () => {
         if (this.isNetworkIsolated) return Promise.reject(new UnavailableError("nobody answers"));
         this.#learn();
@@ -273,16 +274,6 @@ Deno.test("ClusterBroker.describeTopic() auto-creates a topic with num.partition
     const created = await broker.describeTopic("new", { create: true });
     assert.equal(created?.partitions.length ?? 0, autoCreatePartitions);
   }
-});
-
-Deno.test("ClusterBroker deletes only the topic with the given id", async () => {
-  const node = new StaleNode();
-  const old = IDS.of(node.state.topics.get("t")!);
-  node.news = [DELETE, creation([1], { firstSegment: 2 })];
-  await node.broker.deleteTopic("t", old);
-  assert.deepEqual(node.proposed, []);
-  await node.broker.deleteTopic("t", IDS.of(node.state.topics.get("t")!));
-  assert.deepEqual(node.proposed, ["deleteTopic"]);
 });
 
 Deno.test("ClusterBroker.state() reports the new topic while a report of the deleted one is queued", async () => {

@@ -106,9 +106,9 @@ export async function appendMessages(
   const keyBytes = idempotencyKey === undefined ? null : new TextEncoder().encode(idempotencyKey);
   for (const [index, { headers, key, partition, value }] of messages.entries()) {
     if (clock.scheduler.isTimeUp) await clock.scheduler.next("request");
-    validateHeaders(headers, { dateMs: timestampMs, index });
     // A retry may arrive on another connection and must choose the same partition.
     const name = await partitionFor(deps, topic, { key: key ?? keyBytes, partition });
+    validateHeaders(headers, { broker, dateMs: timestampMs, index, partition: name });
     routed.push({ key, value, partition: name, isPinned: partition !== undefined });
   }
   const request = { topic, idempotencyKey, messages, timestampMs };
@@ -272,9 +272,16 @@ async function batchesOf(
  */
 export function validateHeaders(
   headers: Message["headers"],
-  { dateMs, index }: { dateMs: number; index: number },
+  { broker, dateMs, index, partition }: {
+    broker: Broker;
+    dateMs: number;
+    index: number;
+    partition: string;
+  },
 ): void {
-  const problem = problemWithHeaders(headers, dateMs);
+  if (headers.length === 0) return;
+  const retentionMs = broker.partitions.retentionMsOf(partition);
+  const problem = problemWithHeaders(headers, { dateMs, retentionMs });
   if (problem === null) return;
   throw new InvalidMessageError(`message ${index + 1}: ${problem}. Nothing was stored`);
 }

@@ -8,7 +8,7 @@
 import { partitionOfKey } from "../../wire/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import { PartitionRequiredError } from "../common/mod.ts";
-import { canonicalName, type MetadataState, type TopicInfo } from "../metadata/mod.ts";
+import { canonicalName, type MetadataState, retentionOf, type TopicInfo } from "../metadata/mod.ts";
 
 /**
  * Time for which an earlier partition count is recent, in milliseconds. It outlasts the state of an
@@ -31,6 +31,8 @@ export interface PartitionChooserDeps {
 export interface PartitionChooser {
   /** Whether local metadata has the partition or topic. Local metadata may be stale. */
   isKnown(name: string): boolean;
+  /** Returns the partition's `retention.ms` in local metadata, or `null` if it has no limit. */
+  retentionMsOf(name: string): number | null;
   /**
    * Returns all partitions of a topic, or the named partition. An unknown name is returned as is,
    * and fails on use.
@@ -83,6 +85,11 @@ export class TopicPartitions implements PartitionChooser {
 
   isKnown(name: string): boolean {
     return this.#deps.metadata.state.partitions.has(name);
+  }
+
+  retentionMsOf(name: string): number | null {
+    const partition = this.#deps.metadata.state.partitions.get(name);
+    return partition === undefined ? null : retentionOf(partition.topic).ms;
   }
 
   async allOf(name: string): Promise<readonly string[]> {

@@ -10,6 +10,7 @@
 
 import { majorityOf } from "../../raft/mod.ts";
 import {
+  type Expecting,
   explicitValueOf,
   InvalidAssignmentError,
   InvalidReplicationFactorError,
@@ -30,7 +31,7 @@ import { listedReplicasOf } from "./topic_description.ts";
 import type { NodeContext } from "../features/mod.ts";
 
 /** The target of a reassignment. */
-export interface ReassignmentTarget {
+export interface ReassignmentTarget extends Expecting {
   readonly replicationFactor: number;
   /**
    * Replica lists by partition, preferred leader first. To change the replication factor, list all
@@ -76,10 +77,12 @@ export async function startReassignment(
   name: string,
   target: ReassignmentTarget,
 ): Promise<void> {
+  const { assignments, expected, replicationFactor } = target;
+  const condition = { object: { kind: "topic" as const, name }, expected };
   await metadata.refresh();
+  metadata.requireLocally(condition);
   const topic = findTopic(metadata.state, name);
   if (topic === undefined) throw new UnknownTopicError(name);
-  const { assignments, replicationFactor } = target;
   if (assignments !== null) validateAssignments(metadata.state, topic, target);
   if (isInternal(topic.name)) validateOffsetsTopicChange(topic, target);
   const isFactorChanged = replicationFactor !== topic.replicationFactor;
@@ -93,7 +96,7 @@ export async function startReassignment(
     expectedReassignments: topic.reassignments,
     replicationFactor,
     assignments: changed,
-  });
+  }, { condition });
 }
 
 /**

@@ -17,6 +17,7 @@ import { capacityIn } from "../quotas/mod.ts";
 import { type Clock, type Logger, sleep, suggestCommand } from "../../world/mod.ts";
 import {
   defaultTextOf,
+  type Expecting,
   FSYNC_POLICY,
   InvalidPartitionsError,
   InvalidReplicationFactorError,
@@ -30,13 +31,13 @@ import {
   type SettingChanges,
   type SettingValues,
   TopicExistsError,
-  TopicRecreatedError,
   UnknownTopicError,
 } from "../common/mod.ts";
 import {
   type Assignments,
   type Command,
   type CommandOf,
+  type Condition,
   effectiveSettingsOf,
   isCompacted,
   isFolded,
@@ -51,8 +52,8 @@ import {
   segmentAt,
   TOPIC_DEFAULTS,
   topicDefaultsOf,
-  type TopicIds,
   type TopicInfo,
+  topicOfPartition,
   validateSettingsConsistency,
 } from "../metadata/mod.ts";
 import type { NewTopic } from "./broker_types.ts";
@@ -86,8 +87,7 @@ const COMPACTED_PARTITIONS_WARNING =
 export interface TopicAdminDeps {
   clock: Clock;
   logger: Logger;
-  metadata: Pick<Metadata, "propose" | "refresh" | "state">;
-  topicIds: TopicIds;
+  metadata: Pick<Metadata, "propose" | "refresh" | "requireLocally" | "state">;
   defaults: Pick<NodeSettings, "get" | "internalReplicationFactor" | "validateForTopic">;
   placer: Pick<Placer, "placeFirst">;
   /** Fetches the high watermark from the partition's leader. */
@@ -107,7 +107,7 @@ export interface TopicAdminDeps {
 }
 
 /** Options for creating or altering a topic. */
-export interface ChangeOptions {
+export interface ChangeOptions extends Expecting {
   /**
    * The user who creates or alters the topic (see `createTopic` in metadata/command.ts). Default:
    * the cluster.
@@ -307,29 +307,29 @@ export class TopicAdmin implements MirroredTopics {
   async addPartitions(
     topic: string,
     count: number,
-    { assigned, validateOnly = false }: ChangeOptions = {},
+    { assigned, expected, validateOnly = false }: ChangeOptions = {},
   ): Promise<void> {
-    const existing = await this.#mustFind(topic);
+    const existing = await this.#mustFind(topic, { expected });
     if (count <= existing.partitions.length) throw partitionCountError(existing, count);
     validatePartitionCount(count);
     if (validateOnly) return this.#requireCapacity(existing, count - existing.partitions.length);
     // The command has no effect if another client adds partitions first.
     for (let latest: TopicInfo | undefined = existing; latest.partitions.length < count;) {
-      await this.#proposePartitions(latest, count, assigned);
+      await this.#proposePartitions(latest, count, { assigned, expected });
       latest = this.#findLocally(topic);
       if (latest?.topicEpoch !== existing.topicEpoch) throw new UnknownTopicError(topic);
     }
   }
 
-  /** Replaces the given settings. */
+  /** Replaces the given settings. Returns whether that has changed any. */
   async changeSettings(
     topic: string,
     settings: SettingChanges,
     options?: ChangeOptions,
-  ): Promise<void> {
-    const existing = await this.#mustFind(topic);
+  ): Promise<boolean> {
+    const existing = await this.#mustFind(topic, options);
     validateReadOnlySettings(this.#asDescribed(existing), settings);
-    await this.#proposeSettings(existing, settings, options);
+    return await this.#proposeSettings(existing, settings, options);
   }
 
   /**
@@ -349,27 +349,24 @@ export class TopicAdmin implements MirroredTopics {
   }
 
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
-  async delete(topic: string, topicId: string | null): Promise<void> {
-    const { metadata, topicIds } = this.#deps;
-    const existing = await this.#refreshAndFind(topic);
+  async delete(topic: string, expecting: Expecting = {}): Promise<void> {
+    const existing = await this.#refreshAndFind(topic, expecting);
     if (existing === undefined || isInternal(topic)) return;
-    if (topicId !== null && topicIds.of(existing) !== topicId) return;
-    await metadata.propose({ kind: "deleteTopic", topic, topicEpoch: existing.topicEpoch });
+    await this.#deps.metadata.propose(
+      { kind: "deleteTopic", topic, topicEpoch: existing.topicEpoch },
+      { condition: conditionOn(topic, expecting) },
+    );
   }
 
   /**
    * Advances the log start offset to exactly `offset`, and returns the resulting log start offset.
-   *
-   * @throws {TopicRecreatedError} if `topicId` is given, and the topic has another id.
+   * The command names a segment of the expected topic, so it can't apply to another one.
    */
-  async deleteRecords(name: string, offset: number, topicId?: string): Promise<number> {
-    const { endOf, metadata, topicIds } = this.#deps;
-    await metadata.refresh();
+  async deleteRecords(name: string, offset: number, expecting: Expecting = {}): Promise<number> {
+    const { endOf, metadata } = this.#deps;
+    await this.#refreshAndFind(topicOfPartition(name), expecting);
     const partition = metadata.state.partitions.get(name);
     if (partition === undefined || isInternal(name)) throw new UnknownTopicError(name);
-    if (topicId !== undefined && topicIds.of(partition.topic) !== topicId) {
-      throw new TopicRecreatedError(name);
-    }
     if (offset > logStartOffsetOf(partition)) {
       this.#requireOwned(partition.topic);
       // ⛔ Never trim beyond the high watermark, or future messages would be deleted too. Offsets in
@@ -391,7 +388,7 @@ export class TopicAdmin implements MirroredTopics {
       // concurrently.
       const info = metadata.state.partitions.get(name);
       const isShort = info?.topicEpoch === partition.topicEpoch && logStartOffsetOf(info) < offset;
-      if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset, topicId);
+      if (isFolded(entry) && isShort) return await this.deleteRecords(name, offset, expecting);
     }
     return logStartOffsetOf(metadata.state.partitions.get(name) ?? partition);
   }
@@ -421,13 +418,14 @@ export class TopicAdmin implements MirroredTopics {
     return this.#deps.metadata.state.topics.get(topic);
   }
 
-  async #refreshAndFind(topic: string): Promise<TopicInfo | undefined> {
+  async #refreshAndFind(topic: string, expecting?: Expecting): Promise<TopicInfo | undefined> {
     await this.#deps.metadata.refresh();
+    if (expecting?.expected) this.#deps.metadata.requireLocally(conditionOn(topic, expecting));
     return this.#findLocally(topic);
   }
 
-  async #mustFind(topic: string): Promise<TopicInfo> {
-    const existing = await this.#refreshAndFind(topic);
+  async #mustFind(topic: string, expecting?: Expecting): Promise<TopicInfo> {
+    const existing = await this.#refreshAndFind(topic, expecting);
     if (existing === undefined || isInternal(topic)) throw new UnknownTopicError(topic);
     return existing;
   }
@@ -445,7 +443,7 @@ export class TopicAdmin implements MirroredTopics {
   /** @throws {LimitExceededError} */
   async #proposeWithinLimits(
     command: Command,
-    topic: Pick<TopicInfo, "name" | "owner">,
+    topic: Pick<TopicInfo, "name" | "owner"> & Expecting,
     partitions: number,
   ): Promise<void> {
     const { clock } = this.#deps;
@@ -459,7 +457,8 @@ export class TopicAdmin implements MirroredTopics {
     this.#requireMemory(topic, partitions);
     this.#inFlight += partitions;
     try {
-      await this.#deps.metadata.propose(command).finally(() => this.#inFlight -= partitions);
+      await this.#deps.metadata.propose(command, { condition: conditionOn(topic.name, topic) })
+        .finally(() => this.#inFlight -= partitions);
     } catch (error) {
       // Another client may have used up the capacity.
       if (error instanceof RejectedError) this.#requireCapacity(topic, partitions);
@@ -549,7 +548,11 @@ export class TopicAdmin implements MirroredTopics {
     };
   }
 
-  async #proposePartitions(topic: TopicInfo, count: number, assigned?: Assignments): Promise<void> {
+  async #proposePartitions(
+    topic: TopicInfo,
+    count: number,
+    { assigned, expected }: ChangeOptions = {},
+  ): Promise<void> {
     const { topicEpoch, name, replicationFactor, partitions: { length: from } } = topic;
     validatePartitionCount(count);
     this.#requireOwned(topic);
@@ -570,7 +573,7 @@ export class TopicAdmin implements MirroredTopics {
       partitions,
       addedMs,
     };
-    await this.#proposeWithinLimits(command, topic, count - from);
+    await this.#proposeWithinLimits(command, { name, owner: topic.owner, expected }, count - from);
     if (!isCompacted(topic)) return;
     const fields = { topic: name, from, to: count };
     this.#deps.logger.log("warn", COMPACTED_PARTITIONS_WARNING, fields);
@@ -579,8 +582,8 @@ export class TopicAdmin implements MirroredTopics {
   async #proposeSettings(
     topic: TopicInfo,
     changes: SettingChanges,
-    { client, owner, validateOnly }: ChangeOptions = {},
-  ): Promise<void> {
+    { client, expected, owner, validateOnly }: ChangeOptions = {},
+  ): Promise<boolean> {
     const { isMirror, logger, metadata } = this.#deps;
     validateMinInSyncReplicas(changes, metadata.state.replicasFor(topic.replicationFactor));
     const { topicEpoch, name, ownSettings: before } = topic;
@@ -596,7 +599,7 @@ export class TopicAdmin implements MirroredTopics {
       effectiveSettingsOf({ name, ownSettings: settings }, topicDefaultsOf(metadata.state)),
     );
     if (validateOnly || JSON.stringify(settings) === JSON.stringify(withSettings(before, {}))) {
-      return;
+      return false;
     }
     const by = { ...owner && { user: owner }, client: client || (isMirror ? "mirror" : "node") };
     // Log first, because a proposal that times out may still take effect.
@@ -606,8 +609,15 @@ export class TopicAdmin implements MirroredTopics {
         logger.log("info", "changing a topic setting", { topic: name, setting, from, to, ...by });
       }
     }
-    await metadata.propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings });
+    await metadata.propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings }, {
+      condition: conditionOn(name, { expected }),
+    });
+    return true;
   }
+}
+
+function conditionOn(name: string, { expected }: Expecting): Condition {
+  return { object: { kind: "topic", name }, expected };
 }
 
 /** Returns the values that these settings have in a cluster without topic defaults. */

@@ -12,7 +12,7 @@ import {
   TopicExistsError,
   UnknownTopicError,
 } from "../common/mod.ts";
-import { type Command, MetadataState, TopicIds } from "../metadata/mod.ts";
+import { type Command, MetadataState } from "../metadata/mod.ts";
 import type { NewTopic } from "./broker_types.ts";
 import { NodeSettings } from "./node_settings.ts";
 import { TopicAdmin } from "./topic_admin.ts";
@@ -30,7 +30,7 @@ function setUp({ autoCreatePartitions = 1, end = 10, memoryBytes = MEMORY_BYTES_
     return Promise.resolve();
   };
   const clock = new SimClock();
-  const metadata = { state, propose, refresh: () => Promise.resolve() };
+  const metadata = { state, propose, refresh: () => Promise.resolve(), requireLocally: () => {} };
   const config = {
     autoCreateTopics: autoCreatePartitions > 0,
     numPartitions: autoCreatePartitions || 1,
@@ -40,7 +40,6 @@ function setUp({ autoCreatePartitions = 1, end = 10, memoryBytes = MEMORY_BYTES_
     clock,
     logger: silentLogger,
     metadata,
-    topicIds: new TopicIds("00000000-0000-4000-8000-000000000000"),
     defaults: new NodeSettings(config as NodeConfig, metadata),
     placer: {
       placeFirst: ({ partitions }) => Array(partitions).fill({ leader: 1, replicas: [1] }),
@@ -167,7 +166,7 @@ Deno.test("TopicAdmin hides internal topics from clients", async () => {
   const { admin, proposed } = setUp();
   await admin.register("$offsets", spec(1));
   assert.equal(await admin.find("$offsets"), undefined);
-  await admin.delete("$offsets", null);
+  await admin.delete("$offsets");
   await assert.rejects(admin.addPartitions("$offsets", 2), UnknownTopicError);
   await assert.rejects(admin.changeSettings("$offsets", {}), UnknownTopicError);
   await assert.rejects(admin.deleteRecords("$offsets", 1), UnknownTopicError);

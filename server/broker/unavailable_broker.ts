@@ -28,6 +28,7 @@ export function unavailableBroker(reason: string): Broker {
     // Name resolution succeeds. The call that uses the partition fails.
     partitions: rejecting<PartitionChooser>(error, {
       isKnown: () => true,
+      retentionMsOf: () => null,
       allOf: (name) => Promise.resolve([name]),
       onlyOf: (name) => Promise.resolve(name),
       forConnection: (name) => name,

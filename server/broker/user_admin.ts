@@ -8,9 +8,10 @@ import type { Random } from "../../world/mod.ts";
 import {
   type AclBinding,
   aclsText,
+  ChangedError,
+  type Expecting,
   InvalidSettingError,
   isSaslText,
-  isSuperuserAcl,
   isUserName,
   newScramKeys,
   NO_QUOTA,
@@ -23,17 +24,16 @@ import {
 } from "../common/mod.ts";
 import {
   aclKeyOf,
-  ANONYMOUS,
   basicAclsOf,
   type CommandOf,
-  EVERYONE,
+  type Condition,
   type Metadata,
   newUserSecret,
   requireLocalAcls,
   type ScramCredential,
   type UserCommand,
   type UserInfo,
-  withoutAcls,
+  userVersionOf,
 } from "../metadata/mod.ts";
 
 /**
@@ -72,7 +72,7 @@ export interface AclChange {
 }
 
 /** Options of the calls that take rights away. */
-export interface RemovalOptions {
+export interface RemovalOptions extends Expecting {
   /** Rejects a change that would leave no superuser. Default: false. */
   readonly keepsSuperuser?: boolean;
 }
@@ -96,7 +96,11 @@ export interface UserApi {
    *
    * @throws {RejectedError}
    */
-  put(name: string, change: UserChange, options?: { mustBeNew?: boolean }): Promise<UserReport>;
+  put(
+    name: string,
+    change: UserChange,
+    options?: Expecting & { mustBeNew?: boolean },
+  ): Promise<UserReport>;
   /**
    * Sets a new password, and keeps the current one and its sessions valid. With `null`, revokes
    * that old password.
@@ -140,14 +144,15 @@ export class UserAdmin implements UserApi {
   }
 
   #reportOf(name: string): UserReport {
-    const { byName, acls, quotas } = this.#deps.metadata.state.users;
-    const { credentials = [], old = null, quota = quotas.get(name) ?? NO_QUOTA, version = 0 } =
+    const { users } = this.#deps.metadata.state;
+    const { byName, acls, quotas } = users;
+    const { credentials = [], old = null, quota = quotas.get(name) ?? NO_QUOTA } =
       byName.get(name) ?? {};
     return {
       name,
       credentials: credentials.map(({ iterations, mechanism }) => ({ mechanism, iterations })),
       hasOldPassword: old !== null,
-      version,
+      version: userVersionOf(users, name) ?? "",
       quota,
       acls: acls.get(name) ?? [],
     };
@@ -156,15 +161,16 @@ export class UserAdmin implements UserApi {
   async put(
     name: string,
     { credentials, password, quota }: UserChange,
-    { mustBeNew = false }: { mustBeNew?: boolean } = {},
+    { expected, mustBeNew = false }: Expecting & { mustBeNew?: boolean } = {},
   ): Promise<UserReport> {
+    const condition = conditionOn(name, { expected });
     const limits = Object.values(quota ?? NO_QUOTA).filter((limit) => limit !== null);
     const invalid = limits.find((limit) => !Number.isSafeInteger(limit + 1) || limit < 1);
     if (invalid !== undefined) {
       throw new InvalidSettingError(`invalid quota ${invalid}: expected a positive integer`);
     }
     if (!isUserName(name) && quota && password === undefined && credentials === undefined) {
-      await this.#deps.metadata.propose({ kind: "putQuota", name, quota });
+      await this.#deps.metadata.propose({ kind: "putQuota", name, quota }, { condition });
       return this.#reportOf(name);
     }
     credentials?.forEach(validateCredential);
@@ -177,7 +183,7 @@ export class UserAdmin implements UserApi {
           !isOnePassword(current)
         ),
       ];
-      await this.#updateCredentials(name, { update: merge, quota: quota ?? null });
+      await this.#updateCredentials(name, { condition, update: merge, quota: quota ?? null });
     } else {
       const derived = password === undefined ? credentials : await this.#derive(password);
       const expectedVersion = mustBeNew ? 0 : null;
@@ -185,7 +191,7 @@ export class UserAdmin implements UserApi {
         credentials: derived ?? null,
         quota: quota ?? null,
         expectedVersion,
-      });
+      }, condition);
     }
     return this.#reportOf(name);
   }
@@ -209,15 +215,18 @@ export class UserAdmin implements UserApi {
   async removeCredential(
     name: string,
     mechanism: ScramMechanism,
-    { keepsSuperuser }: RemovalOptions = {},
+    options: RemovalOptions = {},
   ): Promise<void> {
     const update = (current: readonly ScramCredential[]) => {
       const left = current.filter((credential) => credential.mechanism !== mechanism);
-      if (keepsSuperuser && left.length === 0) this.#requireOtherSuperuser(name);
       if (left.length < current.length) return left;
       throw new RejectedError(`user ${name} has no credential for ${mechanism}`);
     };
-    await this.#updateCredentials(name, { update, quota: null });
+    await this.#updateCredentials(name, {
+      condition: conditionOn(name, options),
+      update,
+      quota: null,
+    });
   }
 
   /**
@@ -226,7 +235,8 @@ export class UserAdmin implements UserApi {
    */
   async #updateCredentials(
     name: string,
-    { quota, update }: {
+    { condition, quota, update }: {
+      condition: Condition;
       update: (current: readonly ScramCredential[]) => ScramCredential[];
       quota: Quota | null;
     },
@@ -239,18 +249,17 @@ export class UserAdmin implements UserApi {
           credentials: update(credentials),
           quota,
           expectedVersion: version,
-        });
+        }, condition);
       } catch (error) {
-        const isConflict = error instanceof RejectedError &&
+        const isConflict = error instanceof RejectedError && !(error instanceof ChangedError) &&
           (this.#user(name)?.version ?? 0) !== version;
         if (!isConflict || attempt === UPDATE_ATTEMPTS_MAX) throw error;
       }
     }
   }
 
-  async remove(name: string, { keepsSuperuser }: RemovalOptions = {}): Promise<void> {
+  async remove(name: string, options: RemovalOptions = {}): Promise<void> {
     await this.#deps.metadata.refresh();
-    if (keepsSuperuser) this.#requireOtherSuperuser(name);
     const { byName, acls, quotas } = this.#deps.metadata.state.users;
     const didExist = byName.has(name);
     // A principal can have ACLs without being a user, for example after a typo.
@@ -258,43 +267,24 @@ export class UserAdmin implements UserApi {
     const left = didExist ? undefined : acls.get(name) ?? (hasQuota ? [] : undefined);
     if (left === undefined) {
       const isGone = () => didExist && this.#user(name) === undefined;
-      await this.#proposeOnce({ kind: "removeUser", name }, isGone);
-    } else await this.alterAcls(name, { remove: left });
+      await this.#proposeOnce({ kind: "removeUser", name }, isGone, conditionOn(name, options));
+    } else await this.alterAcls(name, { remove: left }, options);
     if (hasQuota) await this.put(name, { quota: NO_QUOTA });
   }
 
   async alterAcls(
     name: string,
     change: AclChange,
-    { keepsSuperuser }: RemovalOptions = {},
+    options: RemovalOptions = {},
   ): Promise<UserReport> {
     const { metadata } = this.#deps;
     if (change.remove?.length || metadata.state.mirrors.size > 0) await metadata.refresh();
     const { add = [] } = change;
     const remove = this.#revokedBy(name, change);
     requireLocalAcls(metadata.state, { user: name, add, remove });
-    if (keepsSuperuser && remove.some(isSuperuserAcl)) {
-      const left = [...withoutAcls(metadata.state.users.acls.get(name), remove), ...add];
-      if (!left.some(isSuperuserAcl)) this.#requireOtherSuperuser(name);
-    }
-    await metadata.propose({ kind: "alterAcls", user: name, add, remove });
+    const condition = conditionOn(name, options);
+    await metadata.propose({ kind: "alterAcls", user: name, add, remove }, { condition });
     return this.#reportOf(name);
-  }
-
-  /** @throws {RejectedError} if the principal is the only superuser that a client can be. */
-  #requireOtherSuperuser(name: string): void {
-    const { acls, hasExternalLogins } = this.#deps.metadata.state.users;
-    // A name without a password may be that of a client certificate.
-    const canLogIn = (each: string) =>
-      hasExternalLogins || each === ANONYMOUS || each === EVERYONE ||
-      Boolean(this.#user(each)?.credentials.length);
-    const superusers = acls.entries()
-      .filter(([each, own]) => own.some(isSuperuserAcl) && canLogIn(each)).take(2).toArray();
-    if (superusers.length !== 1 || superusers[0]![0] !== name) return;
-    throw new RejectedError(
-      `${name} is the last superuser: first grant alter on the cluster to another user, ` +
-        "or make this change with the cluster password or walrus cli --data-dir <path>",
-    );
   }
 
   /**
@@ -326,11 +316,12 @@ export class UserAdmin implements UserApi {
   #put(
     name: string,
     change: Pick<CommandOf<"putUser">, "credentials" | "expectedVersion" | "quota">,
+    condition: Condition,
   ): Promise<void> {
     const { credentials } = change;
     const secret = newUserSecret(this.#deps.random);
     const isDone = () => credentials !== null && hasKeys(this.#user(name), credentials);
-    return this.#proposeOnce({ kind: "putUser", name, secret, ...change }, isDone);
+    return this.#proposeOnce({ kind: "putUser", name, secret, ...change }, isDone, condition);
   }
 
   #user(name: string): UserInfo | undefined {
@@ -343,11 +334,16 @@ export class UserAdmin implements UserApi {
    *
    * @param isDone Whether the command has taken effect. If so, a rejection is ignored.
    */
-  async #proposeOnce(command: UserCommand, isDone: () => boolean): Promise<void> {
+  async #proposeOnce(
+    command: UserCommand,
+    isDone: () => boolean,
+    condition?: Condition,
+  ): Promise<void> {
     try {
-      await this.#deps.metadata.propose(command);
+      await this.#deps.metadata.propose(command, { condition });
     } catch (error) {
-      if (!(error instanceof RejectedError) || !isDone()) throw error;
+      const isRejected = error instanceof RejectedError && !(error instanceof ChangedError);
+      if (!isRejected || !isDone()) throw error;
     }
   }
 
@@ -379,6 +375,10 @@ export class UserAdmin implements UserApi {
   #randomBytes(count: number): Uint8Array {
     return Uint8Array.from({ length: count }, () => this.#deps.random.below(256));
   }
+}
+
+function conditionOn(name: string, { expected, keepsSuperuser }: RemovalOptions): Condition {
+  return { object: { kind: "user", name }, expected, keepsSuperuser };
 }
 
 /** @throws {InvalidSettingError} */

@@ -206,6 +206,14 @@ export class RejectedError extends Error {
   }
 }
 
+/** The condition of a change doesn't hold (`expected.ts`). */
+export class ChangedError extends RejectedError {
+  /** @param what Such as `the topic`. */
+  constructor(readonly what: string) {
+    super(`nothing was done, because ${what} has changed since it was shown: look at it again`);
+  }
+}
+
 /** The request needs a single partition, but names a topic that has several. */
 export class PartitionRequiredError extends RejectedError {
   constructor(topic: string, partitions: number) {
@@ -237,6 +245,7 @@ export class ForbiddenError extends Error {
  * (client/response_values.ts).
  */
 export const ERRORS = ([
+  [32, "changed", "", ChangedError],
   [0, "conflict", "", RejectedError],
   [1, "internal", "internal error"],
   [2, "corrupt", "internal error", CorruptionError, RemoteCorruptionError],
@@ -276,7 +285,7 @@ export const ERRORS = ([
   words,
   types: types as readonly (abstract new (...args: never[]) => Error)[],
 }));
-const INTERNAL = ERRORS[1]!;
+const INTERNAL = ERRORS.find(({ code }) => code === "internal")!;
 
 /** The stable code of an error. See `ERRORS`. */
 export type ErrorCode = typeof ERRORS[number]["code"];

@@ -6,6 +6,7 @@
  */
 
 import { counted } from "../../world/units.ts";
+import { printableText } from "../../world/printable.ts";
 
 /** A number of messages that may be inexact. */
 export interface MessageCount {
@@ -44,7 +45,27 @@ export function queueLossText(queue: QueueCounts & { deadLetters: number }): str
   const { count } = purgedCountOf(queue);
   const jobs = { count: count === null ? null : count + queue.acquired };
   return messageCountText(jobs, "unacknowledged message") +
-    (queue.deadLetters > 0 ? ` and ${counted(queue.deadLetters, "dead letter")}` : "");
+    (queue.deadLetters > 0 ? ` and ${counted(queue.deadLetters, "dead letter")}` : "") +
+    ", and all that arrive until then";
+}
+
+/** Says which of the open transactions hide jobs from a queue. */
+export function heldJobsText(
+  queue: { behindTransaction: number; topic: string },
+  transactions: readonly {
+    producerId: string;
+    transactionalId: string | null;
+    waiting: readonly { partition: string }[];
+  }[],
+): string {
+  const names = transactions
+    .filter(({ waiting }) =>
+      waiting.some(({ partition }) => partition.split("/")[0] === queue.topic)
+    )
+    .map(({ producerId, transactionalId }) => printableText(transactionalId ?? producerId));
+  const jobs = messageCountText({ count: queue.behindTransaction, isUpperBound: true }, "job");
+  const subject = names.length === 0 ? "" : ` (${names.slice(0, 3).join(", ")})`;
+  return `An open transaction${subject} holds back ${jobs} until it ends.`;
 }
 
 /** A partition's offset before and after a reset, seek or trim. `from` is `null` if it had none. */
@@ -76,23 +97,28 @@ export function offsetsOf(
   return changes.map(({ partition, to }) => ({ partition, offset: to }));
 }
 
-/** Like {@link offsetsOf}, for a queue's seek, which also checks `from`. */
-export function seekOffsetsOf(changes: readonly OffsetMove[]): object[] {
+/** Returns the part of a version that changes only if its object is replaced (`expected.ts`). */
+export function identityOf(version: string): string {
+  return version.split(".")[0]!;
+}
+
+/** Like {@link offsetsOf}, for a reset or a seek, which also checks `from`. */
+export function previewedOffsetsOf(changes: readonly OffsetMove[]): object[] {
   return changes.map(({ from, partition, to }) => ({ partition, from, offset: to }));
 }
 
 /** Says what a purge discards. */
 export function purgeText(queue: QueueCounts): string {
   return messageCountText(purgedCountOf(queue), "available or delayed message") +
-    (queue.acquired > 0 ? `, and any of the ${queue.acquired} in flight that fail until then` : "");
+    ", and older ones that fail or are redriven until then";
 }
 
 /** Returns the body of a purge that discards no more than {@link purgeText} has said. */
 export function purgeBodyOf(
-  queue: QueueCounts & { partitions: readonly { partition: number; endOffset: number }[] },
+  { partitions }: {
+    partitions: readonly Record<"endOffset" | "partition" | "startOffset", number>[];
+  },
 ): object {
-  return {
-    offsets: queue.partitions.map(({ endOffset, partition }) => ({ partition, offset: endOffset })),
-    limit: queue.available + queue.delayed + queue.acquired,
-  };
+  const moves = partitions.map((each) => ({ ...each, from: each.startOffset, to: each.endOffset }));
+  return { offsets: previewedOffsetsOf(moves) };
 }

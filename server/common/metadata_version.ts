@@ -5,7 +5,7 @@
  */
 
 /** The newest metadata version that this build supports. It reads all earlier ones. */
-export const METADATA_FORMAT = 6;
+export const METADATA_FORMAT = 7;
 
 /**
  * The oldest metadata version that this build runs and writes. A node converts an older cluster to

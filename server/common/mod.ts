@@ -14,6 +14,7 @@ export * from "./client_work.ts";
 export * from "./config.ts";
 export * from "./counts.ts";
 export * from "./errors.ts";
+export * from "./expected.ts";
 export * from "./failure_timeouts.ts";
 export * from "./buffer_pool.ts";
 export * from "./memory_budget.ts";

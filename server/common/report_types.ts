@@ -5,6 +5,7 @@
  */
 
 import type { AclBinding, Quota } from "./acls.ts";
+import type { Expecting } from "./expected.ts";
 
 /** The status of one partition. */
 export interface PartitionRow extends TopicPartition {
@@ -81,6 +82,8 @@ export interface TopicPartition {
 /** A consumer group. It may have only committed offsets. */
 export interface GroupReport {
   group: string;
+  /** Only in the report of a single group. See `expected.ts`. */
+  version?: string;
   /**
    * The group type, as in Kafka. `null` if the group has only committed offsets and never had
    * members.
@@ -146,11 +149,16 @@ export interface GroupOffset extends TopicPartition {
 
 /** Explicit offsets in some partitions of a topic. */
 export interface PartitionOffsets {
-  readonly offsets: readonly { readonly partition: number; readonly offset: number }[];
+  readonly offsets: readonly {
+    readonly partition: number;
+    readonly offset: number;
+    /** The position that a preview has shown. See `requireNoMoreSkipped`. */
+    readonly from?: number | null | undefined;
+  }[];
 }
 
 /** The target of an offset reset. An explicit offset applies to a single partition. */
-export interface ResetTarget {
+export interface ResetTarget extends Expecting {
   /**
    * The new committed offset. Besides an explicit `offset`, it can be:
    *
@@ -189,8 +197,8 @@ export interface UserReport {
   readonly credentials: readonly { readonly mechanism: string; readonly iterations: number }[];
   /** Whether a rotation keeps the previous password valid. */
   readonly hasOldPassword: boolean;
-  /** Changes with the credentials, and is never reused. 0 for a principal without an account. */
-  readonly version: number;
+  /** See `expected.ts`. */
+  readonly version: string;
   readonly quota: Quota;
   readonly acls: readonly AclBinding[];
 }
@@ -214,5 +222,6 @@ export type TransactionsReport = readonly {
     lastStableOffset: number;
     messageCount: number;
     groups: readonly string[] | null;
+    queues: readonly string[];
   }[];
 }[];

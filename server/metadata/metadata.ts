@@ -13,6 +13,7 @@ import {
 } from "../../raft/mod.ts";
 import { type Clock, MalformedError, sleep } from "../../world/mod.ts";
 import {
+  ChangedError,
   LOST_QUORUM_ADVICE,
   OutcomeUnknownError,
   RejectedError,
@@ -42,16 +43,34 @@ import type { MetadataMachine } from "./machine.ts";
 import type { Outcome } from "./outcome.ts";
 import { type MetadataState, openSegmentOf } from "./state.ts";
 import { PartitionWaiters } from "./partition_waiters.ts";
-import { requireFormat } from "./versions.ts";
+import { formatMaxOf, requireFormat } from "./versions.ts";
+import { type Condition, isBinding, requireCondition } from "./conditions.ts";
+import type { TopicIds } from "./topic_id.ts";
 
 /** Backoff between attempts while Raft has no leader, in milliseconds. */
 const RETRY_MS = 30;
 
+/** A node that supports this metadata version serves `proposeIf`. */
+const CONDITIONS_FORMAT = 7;
+
 /**
  * The response to a forwarded proposal: the command's Raft index and its rejection reason, if any.
- * `null` if the receiver is not the Raft leader.
+ * `changed` is the `ChangedError.what` of a failed condition. `null` if the receiver is not the
+ * Raft leader.
  */
-export type ProposeResponse = { index: number; rejection: string | null } | null;
+export type ProposeResponse = { index: number; rejection: string | null; changed?: string } | null;
+
+/** Options of {@link Metadata.propose}. */
+export interface ProposeOptions {
+  /** Default: `REQUEST_TIMEOUT_MS`. */
+  readonly timeoutMs?: number;
+  readonly condition?: Condition | undefined;
+}
+
+interface Proposal {
+  readonly bytes: Uint8Array;
+  readonly condition: Condition | null;
+}
 
 /**
  * The metadata RPCs. They carry Raft messages (`raft/message_codec.ts`) and encoded commands
@@ -60,6 +79,7 @@ export type ProposeResponse = { index: number; rejection: string | null } | null
 export const METADATA_RPC = defineService("metadata", {
   raft: oneWay({ request: RAW, isControl: true }),
   propose: rpc<Uint8Array, ProposeResponse>({ request: RAW }),
+  proposeIf: rpc<{ base64: string; condition: Condition }, ProposeResponse>(),
 });
 
 /** Serves {@link METADATA_RPC}. */
@@ -71,7 +91,9 @@ export function serveMetadata(
       if (isDurabilityClaim(message) && isOtherIncarnation(metadata, caller)) return;
       raft.step(caller.nodeId, message);
     },
-    propose: (command) => metadata.proposeAsLeader(command.slice(), REQUEST_TIMEOUT_MS),
+    propose: (command) => metadata.proposeAsLeader({ bytes: command.slice(), condition: null }),
+    proposeIf: ({ base64, condition }) =>
+      metadata.proposeAsLeader({ bytes: Uint8Array.fromBase64(base64), condition }),
   });
 }
 
@@ -93,6 +115,7 @@ export interface MetadataDeps {
   readonly raft: RaftNode;
   readonly peers: Peers;
   readonly clock: Clock;
+  readonly topicIds: TopicIds;
   /**
    * Charges the size of each command that has an `owner` to that user's storage quota. Default: no
    * quota.
@@ -109,6 +132,7 @@ export class Metadata {
   readonly #raft: RaftNode;
   readonly #peers: Peers;
   readonly #clock: Clock;
+  readonly #topicIds: TopicIds;
   readonly #storageQuotas: MetadataDeps["storageQuotas"];
   readonly #waiters: PartitionWaiters;
   #refresh: Promise<void> | null = null;
@@ -124,6 +148,7 @@ export class Metadata {
     this.#raft = deps.raft;
     this.#peers = deps.peers;
     this.#clock = deps.clock;
+    this.#topicIds = deps.topicIds;
     this.#waiters = new PartitionWaiters(deps.clock);
     this.#machine.subscribe((change) => {
       const isTopicChange = change?.kind === "partition" && change.segment === null;
@@ -172,17 +197,30 @@ export class Metadata {
    *
    * @throws {RejectedError} if the state machine rejects the command, or if it needs a newer
    * metadata version.
+   * @throws {ChangedError} if the object of the condition has changed.
    * @throws {UnavailableError} if no Raft leader accepts it within `timeoutMs`.
    * @throws {OutcomeUnknownError} if a leader may have accepted it but didn't respond in time.
    */
-  propose(command: Command, options = { timeoutMs: REQUEST_TIMEOUT_MS }): Promise<void> {
-    const proposal = this.#propose(command, options);
+  propose(
+    command: Command,
+    { condition, timeoutMs = REQUEST_TIMEOUT_MS }: ProposeOptions = {},
+  ): Promise<void> {
+    const binding = condition && isBinding(command, condition) ? condition : null;
+    const proposal = this.#propose(command, binding, { timeoutMs });
     this.#inFlight.add(proposal);
     const untrack = () => {
       this.#inFlight.delete(proposal);
     };
     proposal.then(untrack, untrack);
     return proposal;
+  }
+
+  /**
+   * Checks a condition against the local state, for a request that may need no command. Call
+   * {@link refresh} first. @throws {ChangedError}
+   */
+  requireLocally(condition: Condition, command: Command | null = null): void {
+    requireCondition(this.state, condition, { command, topicIds: this.#topicIds });
   }
 
   /**
@@ -199,7 +237,11 @@ export class Metadata {
     await Promise.allSettled([...this.#inFlight]);
   }
 
-  async #propose(command: Command, options: { timeoutMs: number }): Promise<void> {
+  async #propose(
+    command: Command,
+    condition: Condition | null,
+    options: { timeoutMs: number },
+  ): Promise<void> {
     const deadlineMs = this.#clock.nowMs() + options.timeoutMs;
     const format = formatOfCommand(command.kind);
     if (format > METADATA_FORMAT_MIN) {
@@ -221,10 +263,15 @@ export class Metadata {
         throw isSent ? timeoutError(options.timeoutMs) : noLeaderError(options.timeoutMs);
       }
       try {
-        const response = await this.#proposeOnce(bytes, timeoutMs);
+        const response = await this.#proposeOnce({ bytes, condition }, timeoutMs);
         if (response?.rejection === null) return;
+        if (response?.changed !== undefined) throw new ChangedError(response.changed);
         if (response !== null) throw new RejectedError(response.rejection);
       } catch (error) {
+        // The change may be that of an earlier attempt, whose response was lost.
+        if (error instanceof ChangedError && isSent) {
+          throw new OutcomeUnknownError(`${error.what} has changed, perhaps by this request`);
+        }
         if (error instanceof RejectedError) throw error;
         if (!(error instanceof PeerUnavailableError)) isSent = true;
       }
@@ -236,18 +283,27 @@ export class Metadata {
    * Handles a forwarded proposal. It is never forwarded again, so two nodes with stale leader
    * information can't pass it back and forth.
    */
-  async proposeAsLeader(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
+  async proposeAsLeader(proposal: Proposal): Promise<ProposeResponse> {
     if (!this.#raft.isLeader) return null;
     // Validate first. A malformed command can't be removed from the Raft log, and would block the
     // state machine on every node.
-    decodeCommand(command);
-    return await this.#appendToLog(command, timeoutMs);
+    decodeCommand(proposal.bytes);
+    return await this.#appendToLog(proposal, REQUEST_TIMEOUT_MS);
   }
 
-  async #appendToLog(command: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
-    const { index, result } = await this.#raft.propose(command, { timeoutMs });
-    const outcome = result as Outcome;
-    return { index, rejection: outcome.ok ? null : outcome.reason };
+  async #appendToLog({ bytes, condition }: Proposal, timeoutMs: number): Promise<ProposeResponse> {
+    const check = condition
+      ? () => this.requireLocally(condition, decodeCommand(bytes))
+      : undefined;
+    try {
+      const { index, result } = await this.#raft.propose(bytes, { check, timeoutMs });
+      const outcome = result as Outcome;
+      return { index, rejection: outcome.ok ? null : outcome.reason };
+    } catch (error) {
+      if (!(error instanceof RejectedError)) throw error;
+      const changed = error instanceof ChangedError && { changed: error.what };
+      return { index: this.#machine.index, rejection: error.message, ...changed };
+    }
   }
 
   /**
@@ -286,18 +342,33 @@ export class Metadata {
    * Resolves with `null` if there is no leader. Unless the error is a `PeerUnavailableError`, a
    * failure is ambiguous.
    */
-  async #proposeOnce(bytes: Uint8Array, timeoutMs: number): Promise<ProposeResponse> {
+  async #proposeOnce(proposal: Proposal, timeoutMs: number): Promise<ProposeResponse> {
     if (this.#raft.isLeader) {
-      return await this.#appendToLog(bytes, timeoutMs).catch((error) => {
+      return await this.#appendToLog(proposal, timeoutMs).catch((error) => {
         if (error instanceof RaftOutcomeUnknownError) throw error;
         return null;
       });
     }
     const { leader, id } = this.#raft.status;
     if (leader === null || leader === id) return null;
-    const response = await METADATA_RPC.propose.call(this.#peers, leader, bytes, { timeoutMs });
+    const response = await this.#forward(leader, proposal, { timeoutMs });
     if (response !== null) await this.#raft.waitApplied(response.index, { timeoutMs });
     return response;
+  }
+
+  #forward(
+    leader: number,
+    { bytes, condition }: Proposal,
+    options: { timeoutMs: number },
+  ): Promise<ProposeResponse> {
+    const node = this.state.nodes.get(leader);
+    if (condition !== null && node !== undefined && formatMaxOf(node) >= CONDITIONS_FORMAT) {
+      const request = { base64: bytes.toBase64(), condition };
+      return METADATA_RPC.proposeIf.call(this.#peers, leader, request, options);
+    }
+    // During a rolling upgrade, a leader of the last release checks no condition.
+    if (condition !== null) this.requireLocally(condition, decodeCommand(bytes));
+    return METADATA_RPC.propose.call(this.#peers, leader, bytes, options);
   }
 }
 

@@ -7,6 +7,7 @@ import type { Peers } from "../rpc/mod.ts";
 import type { Command } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
 import { Metadata, METADATA_RPC } from "./metadata.ts";
+import type { TopicIds } from "./topic_id.ts";
 
 Deno.test("Metadata.stop() fails proposals that are waiting for a leader", async () => {
   const clock = new SimClock();
@@ -14,6 +15,7 @@ Deno.test("Metadata.stop() fails proposals that are waiting for a leader", async
     machine: new MetadataMachine(),
     raft: { isLeader: false, status: { id: 1, leader: null } } as RaftNode,
     peers: {} as Peers,
+    topicIds: {} as TopicIds,
     clock,
   });
   const seal: Command = { kind: "beginSeal", partition: "t", segment: 1 };
@@ -30,6 +32,7 @@ Deno.test("Metadata.refresh() fails with a retriable error if no quorum responds
     machine: new MetadataMachine(),
     raft: fake<RaftNode>(raft),
     peers: {} as Peers,
+    topicIds: {} as TopicIds,
     clock: new SimClock(),
   });
   await assert.rejects(metadata.refresh({ timeoutMs: 1 }), UnavailableError);
@@ -48,6 +51,7 @@ Deno.test("Metadata.propose() rejects a command that no node could decode", asyn
       },
     }),
     peers: {} as Peers,
+    topicIds: {} as TopicIds,
     clock: new SimClock(),
   });
   const grant = (resources: number, letters: number) => {

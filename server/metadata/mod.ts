@@ -48,3 +48,4 @@ export * from "./users.ts";
 export * from "./versions.ts";
 export { basicAclsOf, upgradeAcls } from "./acl_formats.ts";
 export * from "./mirror_acls.ts";
+export * from "./conditions.ts";

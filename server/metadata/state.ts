@@ -73,6 +73,8 @@ export * from "./segment_lookup.ts";
  * single-partition topics.
  */
 export const CLUSTER_PARTITIONS_MAX = 75_000;
+/** The first metadata version in which `Orders` and `orders` never share an epoch. */
+const DISTINCT_EPOCHS_FORMAT = 7;
 /** Maximum number of deleted topics that are tracked by name. */
 export const DELETED_NAMES_MAX = 10_000;
 
@@ -122,6 +124,7 @@ export class MetadataState {
    * re-created.
    */
   readonly deleted: Map<string, number> = new Map();
+  #spellingIndex: Map<string, Set<string>> | null = null;
   /**
    * Minimum first segment number of any new topic. It covers the topics that were evicted from
    * `deleted`.
@@ -349,6 +352,7 @@ export class MetadataState {
       leads: new Counts(),
     };
     this.topics.set(topic.name, topic);
+    this.#addSpelling(topic.name);
     this.#openPartitions(topic, partitions, changes);
     return null;
   }
@@ -547,6 +551,10 @@ export class MetadataState {
       // Evicting this entry would make all new topics start near the segment number limit.
       if (next > SEGMENT_NUMBER_MAX / 2) continue;
       this.deleted.delete(name);
+      // Rebuild an index that has mostly evicted names.
+      if ((this.#spellingIndex?.size ?? 0) > 2 * (this.topics.size + DELETED_NAMES_MAX)) {
+        this.#spellingIndex = null;
+      }
       this.firstSegmentMin = Math.max(this.firstSegmentMin, next);
     }
   }
@@ -627,9 +635,40 @@ export class MetadataState {
     return Math.min(replicationFactor, Math.max(1, this.nodes.size - this.draining.size));
   }
 
-  /** Returns the first segment number for a new topic with this name. */
+  /**
+   * Returns the first segment number for a new topic with this name, which is also its epoch.
+   *
+   * ⛔ Topics whose names differ only in case get different epochs. The names of their backup
+   * objects then differ also in a bucket that ignores case.
+   */
   firstSegmentOf(topic: string): number {
-    return Math.max(this.deleted.get(topic) ?? 1, this.firstSegmentMin);
+    const first = Math.max(this.deleted.get(topic) ?? 1, this.firstSegmentMin);
+    if (this.format < DISTINCT_EPOCHS_FORMAT) return first;
+    const lowerCase = topic.toLowerCase();
+    const others = [lowerCase, ...this.#spellings.get(lowerCase) ?? []].filter((name) =>
+      name !== topic
+    );
+    const nextOf = (name: string) =>
+      Math.max((this.topics.get(name)?.topicEpoch ?? 0) + 1, this.deleted.get(name) ?? 1);
+    return others.reduce((highest, name) => Math.max(highest, nextOf(name)), first);
+  }
+
+  /** The names with capitals in `topics` and `deleted`, by their lower case. Built on first use. */
+  get #spellings(): Map<string, Set<string>> {
+    if (this.#spellingIndex === null) {
+      this.#spellingIndex = new Map();
+      for (const name of [...this.topics.keys(), ...this.deleted.keys()]) this.#addSpelling(name);
+    }
+    return this.#spellingIndex;
+  }
+
+  #addSpelling(name: string): void {
+    const lowerCase = name.toLowerCase();
+    if (lowerCase === name) return;
+    this.#spellingIndex?.set(
+      lowerCase,
+      (this.#spellingIndex.get(lowerCase) ?? new Set<string>()).add(name),
+    );
   }
 
   /**

@@ -558,3 +558,17 @@ Deno.test("A deleted topic that used most segment numbers doesn't reduce those a
   for (let job = 0; job <= DELETED_NAMES_MAX; job++) makeAndDelete(state, `job ${job}`);
   assert.deepEqual([state.firstSegmentOf("busy"), state.firstSegmentOf("new")], [2_000_000_001, 2]);
 });
+
+Deno.test("Topics whose names differ only in case never share an epoch, also after a snapshot", () => {
+  let state = new MetadataState();
+  state.format = METADATA_FORMAT;
+  const epochs: number[] = [];
+  for (const topic of ["Orders", "orders", "ORDERS", "Orders", "orders"]) {
+    const existing = state.topics.get(topic);
+    if (existing) state.apply({ kind: "deleteTopic", topic, topicEpoch: existing.topicEpoch }, []);
+    if (epochs.length === 2) state = decodeSnapshot(encodeSnapshot(state));
+    state.apply(creation([1], { topic, firstSegment: state.firstSegmentOf(topic) }), []);
+    epochs.push(state.topics.get(topic)!.topicEpoch);
+  }
+  assert.deepEqual([epochs, state.firstSegmentOf("other")], [[1, 2, 3, 4, 5], 1]);
+});

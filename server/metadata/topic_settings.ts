@@ -42,6 +42,11 @@ export const SEGMENT_BYTES_DEFAULT = 1024 ** 3;
  */
 const COMPACTED_SEGMENT_BYTES = 32 * 1024 * 1024;
 const HOUR_MS = 3_600_000;
+/**
+ * Time after which a tombstone's segment is sealed and compacted by default, in milliseconds. That
+ * leaves a day for the compaction, so that the key's older values are gone within a week.
+ */
+export const TOMBSTONE_WAIT_MS_MAX: number = 6 * 24 * HOUR_MS;
 
 const DURATION = milliseconds(0, Infinity);
 const COMPRESSION_LEVEL = integer(-999_999, 999_999);
@@ -227,11 +232,11 @@ export const TOPIC_SETTINGS = defineSettings("topic", {
     type: DURATION,
     default: 7 * 24 * HOUR_MS,
     description:
-      "Maximum age of an open segment. The default applies only to compacted or backed-up topics.",
+      "Maximum age of an open segment. The default applies only to backed-up topics. Compacted topics use six days.",
     clusterDefault: "log.roll.ms",
     kafka: {
       default: "604800000",
-      difference: "The default applies only to compacted or backed-up topics.",
+      difference: "The default applies only to backed-up topics. Compacted topics use six days.",
     },
   },
   maxMessageBytes: {

@@ -23,7 +23,7 @@ const RESTART_PAUSE_MS_MAX = 3_600_000;
 const RUNBOOKS = "docs/operating/runbooks";
 const MANIFEST_ADVICE =
   "Any copy of a manifest works, because the name includes the manifest's SHA-256. The segments that it lists are retained meanwhile. " +
-  "If no copy exists, rebuild it from the segment objects: walrus cli damage accept. ";
+  "If no copy exists, rebuild it from the segment objects: walrus cli damage accept --all. ";
 
 /**
  * Formats the backup lag: `s3://backups/prod: 42 s behind`. Returns `null` if no node has a bucket.

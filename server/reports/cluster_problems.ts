@@ -28,6 +28,7 @@ import { settingProblem } from "./setting_problems.ts";
 import { upgradeProblems } from "./upgrade_problems.ts";
 import { damageProblems } from "./damage_problems.ts";
 import { mirrorProblems } from "./mirror_problems.ts";
+import { DECISIONS_FORMAT } from "../features/queues/mod.ts";
 
 /** Duration from which `check` notes a saturation, in milliseconds. */
 const SATURATED_MS_MIN = 30_000;
@@ -97,6 +98,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["retention.md#compaction", all.flatMap(compactionProblems)],
     ["backup.md#tiered-storage", all.flatMap(tieredStorageProblems)],
     ["runbooks/queues.md#queue-blocked", all.flatMap(queueProblems)],
+    ["runbooks/queues.md#queue-lost-messages", lostJobProblems(all, view)],
     ["runbooks/nodes.md#certificate-expiring", all.flatMap(certificateProblems)],
     ["authorization.md", accessProblems(queriedNode.access)],
     ["logins.md", loginProblems(queriedNode.access)],
@@ -514,6 +516,29 @@ export function queueProblems({ queues }: NodeStatus): ClusterProblem[] {
       return isFull ? [{ severity: "note", text, advice }] : [];
     },
   );
+}
+
+/** Reports jobs that were deleted before they were finished, until an operator accepts that. */
+function lostJobProblems(
+  statuses: readonly NodeStatus[],
+  { metadataVersion }: { metadataVersion: number },
+): ClusterProblem[] {
+  const rows = statuses.flatMap(({ queues }) => queues).filter((row) => row.unacceptedLost);
+  const canAccept = metadataVersion >= DECISIONS_FORMAT;
+  const first = canAccept ? "" : "finalize the upgrade, and ";
+  const queues = [...Map.groupBy(rows, ({ queue, topic }) => `${topic} ${queue}`).values()];
+  return queues.slice(0, NAMED_MAX).map((parts) => {
+    const { queue, topic } = parts[0]!;
+    const lost = counted(parts.reduce((sum, row) => sum + row.unacceptedLost!, 0), "job");
+    const accept = suggestCommand("walrus cli queues accept-loss", [topic, queue]);
+    return {
+      severity: canAccept ? "warning" : "note",
+      text:
+        `${topic}: queue ${queue} has lost ${lost}, which a retention limit, a trim or a restore removed`,
+      advice:
+        `Check the retention of the topic and of its dead-letter topic. Then ${first}run: ${accept}`,
+    };
+  });
 }
 
 function partitionsText({ names, partitions }: AffectedSegments, max = NAMED_MAX): string {

@@ -58,7 +58,7 @@ function problemOf(damage: ReportedDamage): ClusterProblem {
         `${place} was sealed without the acknowledged ${loss}, which node ${damage.node} has kept`,
       runbook: "runbooks/disks.md#possible-data-loss",
       advice:
-        `To read them, stop node ${damage.node} and run: ${damage.dumpCommand}. Then start it, and run: walrus cli damage accept`,
+        `To read them, stop node ${damage.node} and run: ${damage.dumpCommand}. Then start it, and run: walrus cli damage accept --all`,
     };
   }
   if (state === "lost") {
@@ -70,7 +70,7 @@ function problemOf(damage: ReportedDamage): ClusterProblem {
           ? "groups and transactions may be blocked"
           : "consumers stop there") +
         (readErrors === null ? "" : `. ${readErrors}`),
-      advice: "To review the loss and continue without it, run: walrus cli damage accept",
+      advice: "To review the loss and continue without it, run: walrus cli damage accept --all",
     };
   }
   const step = state === "examining"

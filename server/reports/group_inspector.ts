@@ -16,6 +16,8 @@ import type { RebalanceEvent } from "../features/groups/mod.ts";
 import { logStartOffsetOf, partitionName } from "../metadata/mod.ts";
 import { findNextMessage, TransactionRouter } from "../partitions/mod.ts";
 import type { ConsumerHistory } from "./consumer_history.ts";
+import { type OffsetHolder, offsetHolders } from "./transactions_report.ts";
+import type { TransactionCalls } from "../features/transactions/mod.ts";
 import { type Stall, stallFinder, type Verdict, verdictOf } from "./group_verdict.ts";
 
 /** Maximum number of partitions that one request reads. Those with the largest lag are chosen. */
@@ -47,6 +49,8 @@ export interface InspectedOffset extends GroupOffset {
 export interface InspectedGroup extends GroupReport {
   positions: readonly InspectedOffset[];
   rebalances: readonly RebalanceEvent[];
+  /** While a transaction holds the group's offsets, no position has a verdict. */
+  heldBy?: OffsetHolder | undefined;
   /** Unix time of the inspection, in milliseconds. */
   nowMs: number;
 }
@@ -62,7 +66,10 @@ interface NextMessage {
   readonly blockedMs?: number;
 }
 
-type Deps = Pick<NodeContext, "clock" | "routes"> & { readonly history: ConsumerHistory };
+type Deps = Pick<NodeContext, "clock" | "routes"> & {
+  readonly history: ConsumerHistory;
+  readonly transactions: Pick<TransactionCalls, "list">;
+};
 
 /** Inspects groups for the broker, and caches the timestamps that it has read. */
 export class GroupInspector {
@@ -77,18 +84,20 @@ export class GroupInspector {
 
   /** Extends a report. A failed or slow read leaves its partition's values unknown. */
   async inspect(report: GroupReport): Promise<InspectedGroup> {
-    const { clock, history } = this.#deps;
+    const { clock, history, transactions } = this.#deps;
     const lagging = report.positions.filter(({ lag }) => lag).sort((a, b) => b.lag! - a.lag!);
-    const [{ rebalances, stalls }, found] = await Promise.all([
+    const [{ rebalances, stalls }, found, holders] = await Promise.all([
       history.events(report.group),
       this.#findAll(lagging.slice(0, INSPECTED_MAX)),
+      lagging.length > 0 ? offsetHolders(transactions, clock) : null,
     ]);
+    const heldBy = holders?.get(report.group);
     const nowMs = clock.wallMs();
-    const stallOf = stallFinder(report, stalls);
+    const stallOf = stallFinder(report, heldBy === undefined ? stalls : []);
     const positions = report.positions.map((each) =>
       inspected(each, { next: found.get(each), nowMs, stall: stallOf(each) })
     );
-    return { ...report, positions, rebalances, nowMs };
+    return { ...report, positions, rebalances, heldBy, nowMs };
   }
 
   /**
@@ -96,9 +105,12 @@ export class GroupInspector {
    * their topics.
    */
   async sample(reports: readonly GroupReport[]): Promise<readonly SampledGroup[]> {
-    const { clock, history } = this.#deps;
+    const { clock, history, transactions } = this.#deps;
     if (reports.every(({ lag }) => lag === 0)) return reports;
-    const stalls = await history.stalls();
+    const [stalls, holders] = await Promise.all([
+      history.stalls(),
+      offsetHolders(transactions, clock),
+    ]);
     const stalled = new Map<GroupOffset, Stall>();
     const largest: GroupOffset[] = [];
     await clock.scheduler.forEach(reports, (report) => {
@@ -110,7 +122,7 @@ export class GroupInspector {
           byTopic.set(position.topic, position);
         }
         const stall = stallOf(position);
-        if (stall !== undefined) stalled.set(position, stall);
+        if (stall !== undefined && !holders.has(report.group)) stalled.set(position, stall);
       }
       for (const position of byTopic.values()) largest.push(position);
     });

@@ -7,7 +7,7 @@
 
 import type { GroupReport } from "../common/mod.ts";
 import type { NodeContext } from "../features/contract/mod.ts";
-import type { MembersReport } from "../features/groups/mod.ts";
+import { groupVersionOf, type MembersReport } from "../features/groups/mod.ts";
 import {
   type CommittedOffsets,
   isGroupState,
@@ -68,7 +68,11 @@ export class GroupReports {
   /** Reports one group with all partitions of its topics, or nothing if it doesn't exist. */
   async of(group: string): Promise<readonly GroupReport[]> {
     const members = await this.#members(group);
-    return (await this.#report([group], { members, hasAllPartitions: true })).reports;
+    const { offsets, reports } = await this.#report([group], { members, hasAllPartitions: true });
+    return reports.map((each) => ({
+      ...each,
+      version: groupVersionOf(offsets, this.#deps.routes),
+    }));
   }
 
   /** Reports the groups that have members or have committed most recently. */
@@ -156,7 +160,7 @@ export class GroupReports {
       members: ReadonlyMap<string, MembersReport>;
       hasAllPartitions?: boolean;
     },
-  ): Promise<{ reports: GroupReport[]; count: number }> {
+  ): Promise<{ reports: GroupReport[]; count: number; offsets: StoredOffset[] }> {
     const { maybeYield, routes } = this.#deps;
     const stored = await this.#stored();
     const offsetsMax = routes.memory.bytesOf("groups") / OFFSET_BYTES;
@@ -177,7 +181,8 @@ export class GroupReports {
     }
     const view = { positions, members, partitionNow: (name: string) => routes.partitionNow(name) };
     const ends = await findEndOffsets(routes, reportedPartitions(view));
-    return { reports: await groupsReport({ ...view, ends, maybeYield, hasAllPartitions }), count };
+    const reports = await groupsReport({ ...view, ends, maybeYield, hasAllPartitions });
+    return { reports, count, offsets: positions };
   }
 
   async #members(group: string | null): Promise<Map<string, MembersReport>> {

@@ -23,6 +23,7 @@ const PARTITIONS_MAX = 3;
 export const LAG_CAUSES = [
   "stuckConsumer",
   "openTransaction",
+  "heldOffsets",
   "noLeader",
   "noMembers",
   "frequentRebalances",
@@ -44,6 +45,7 @@ export interface LagCause {
  */
 export function lagCausesOf(group: InspectedGroup): LagCause[] {
   const causes = [
+    ...heldOffsets(group),
     ...stuckConsumers(group),
     ...openTransactions(group),
     ...missingLeaders(group),
@@ -130,6 +132,18 @@ function openTransactions({ positions }: InspectedGroup): LagCause[] {
       "It blocks read_committed consumers until it ends.";
   };
   return largestOf(blocked, { kind: "openTransaction", severity: "warning", textOf });
+}
+
+function heldOffsets({ heldBy }: InspectedGroup): LagCause[] {
+  if (heldBy === undefined) return [];
+  const { openMs, timeoutMs, transactionalId: id } = heldBy;
+  const subject = id === null ? "A transaction" : `Transaction ${asOneWord(id)}`;
+  const abort = suggestCommand("walrus cli transactions", id === null ? ["list"] : ["abort", id]);
+  const text =
+    `${subject} has been open for ${durationText(openMs)}, and holds offsets of this group. ` +
+    `Other consumers can't start until it ends. It times out after ${durationText(timeoutMs)}. ` +
+    `If its producer is down, abort it: ${abort}`;
+  return [{ kind: "heldOffsets", severity: "warning", text, position: null }];
 }
 
 function missingLeaders({ positions }: InspectedGroup): LagCause[] {

@@ -6,11 +6,12 @@
  * @module
  */
 
-import { suggestCommand } from "../../world/mod.ts";
+import { type Clock, suggestCommand } from "../../world/mod.ts";
 import {
   type OpenTransaction,
   type TransactionsReport,
   UNKNOWN_TRANSACTION,
+  withLimit,
 } from "../common/mod.ts";
 import type { TransactionCalls } from "../features/transactions/mod.ts";
 import { parsePartitionName } from "../metadata/mod.ts";
@@ -29,6 +30,7 @@ const WAITING_MAX = 100;
 export const OLD_TRANSACTION_MS = 10_000;
 /** Maximum number of partitions to examine, oldest transaction first. Each costs a few RPCs. */
 const EXAMINED_MAX = 20;
+const COORDINATOR_WAIT_MS = 400;
 
 type Row = TransactionsReport[number];
 
@@ -86,6 +88,10 @@ export interface TransactionsView {
   readonly calls: Pick<TransactionCalls, "idOf" | "list" | "producers">;
   /** Returns the committed offsets of all groups in a partition. */
   readonly positionsIn: (partition: string) => Promise<ReadonlyMap<string, number>>;
+  /** Whether a `read_committed` consumer at this offset has a message to read. */
+  readonly hasMessageAt: (partition: string, offset: number) => Promise<boolean>;
+  /** Returns the `read_committed` queues of a partition. */
+  readonly queuesOf: (partition: string) => readonly string[];
   readonly wallMs: number;
 }
 
@@ -114,7 +120,7 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
       // A transaction whose number was lost is the one that its producer has open.
       isHanging: !(each.transaction === `${UNKNOWN_TRANSACTION}` && rows.has(each.producerId)) &&
         await isHanging(view, each),
-      groups: await blockedGroups(view, each),
+      groups: await blockedGroups(view, each).catch(() => null),
     })),
   );
   for (const [i, each] of waiting.entries()) {
@@ -122,14 +128,39 @@ export async function transactionsReport(view: TransactionsView): Promise<Transa
     const key = isHanging ? `hanging ${each.producerId}` : each.producerId;
     const row = rows.get(key) ?? (isHanging ? hangingRow(each) : null);
     if (row === null) continue; // it has completed in the meantime
-    const { heldMessages: messages, partition, lastStableOffset } = each;
+    const { heldMessages: messageCount, partition, lastStableOffset } = each;
+    const queues = view.queuesOf(partition);
     rows.set(key, {
       ...row,
       partitions: [...new Set([...row.partitions, partition])],
-      waiting: [...row.waiting, { partition, lastStableOffset, messageCount: messages, groups }],
+      waiting: [...row.waiting, { partition, lastStableOffset, messageCount, groups, queues }],
     });
   }
   return [...rows.values()].sort((a, b) => b.openMs - a.openMs);
+}
+
+/** An old transaction with pending offsets. Consumers can't start from those until it ends. */
+export interface OffsetHolder {
+  /** `null` if the caller may not describe it. */
+  readonly transactionalId: string | null;
+  readonly openMs: number;
+  readonly timeoutMs: number;
+}
+
+/** Returns the oldest holder of each group's offsets, or none if the coordinator is slow. */
+export async function offsetHolders(
+  calls: Pick<TransactionCalls, "list">,
+  clock: Clock,
+): Promise<Map<string, OffsetHolder>> {
+  const holders = new Map<string, OffsetHolder>();
+  const listed = calls.list().catch(() => []);
+  if (!await withLimit(clock, COORDINATOR_WAIT_MS, listed)) return holders;
+  for (const { groups, startedMs, timeoutMs, transactionalId } of (await listed).toReversed()) {
+    const openMs = Math.round(clock.wallMs() - startedMs);
+    if (openMs < OLD_TRANSACTION_MS) continue;
+    for (const group of groups) holders.set(group, { transactionalId, openMs, timeoutMs });
+  }
+  return holders;
 }
 
 function hangingRow({ openMs, producerId, transaction }: WaitingPartition): Row {
@@ -158,16 +189,20 @@ async function isHanging({ calls }: TransactionsView, waiting: WaitingPartition)
 }
 
 /**
- * Returns the blocked groups. A group past the last stable offset uses `read_uncommitted`, and
- * isn't blocked.
+ * Returns the groups that have read all committed messages before the last stable offset. A group
+ * past it uses `read_uncommitted`, and isn't blocked.
  */
 async function blockedGroups(
-  { positionsIn }: TransactionsView,
+  { hasMessageAt, positionsIn }: TransactionsView,
   { partition, lastStableOffset }: WaitingPartition,
-): Promise<string[] | null> {
-  const positions = await positionsIn(partition).catch(() => null);
-  return positions &&
-    [...positions].flatMap(([group, at]) => at <= lastStableOffset ? [group] : []).sort();
+): Promise<string[]> {
+  const positions = [...await positionsIn(partition)].filter(([, at]) => at <= lastStableOffset);
+  let lowest = Infinity;
+  for (const offset of new Set(positions.map(([, at]) => at).sort((a, b) => b - a))) {
+    if (offset < lastStableOffset && await hasMessageAt(partition, offset)) break;
+    lowest = offset;
+  }
+  return positions.flatMap(([group, at]) => at >= lowest ? [group] : []).sort();
 }
 
 /** Reports the oldest transactions as problems. A transaction within its timeout is only a note. */
@@ -178,15 +213,10 @@ export function transactionProblems(report: TransactionsReport): ClusterProblem[
 }
 
 function problemOf(row: Row): ClusterProblem {
-  const { transactionalId: id, openMs, owner, partitions, producerId, state, timeoutMs, waiting } =
-    row;
+  const { transactionalId: id, openMs, owner, partitions, producerId, state, timeoutMs } = row;
   const user = owner ? ` of user ${owner}` : "";
   const subject = id === null ? `of producer ${producerId}` : `${id}${user}`;
-  const groups = [...new Set(waiting.flatMap(({ groups }) => groups ?? []))];
-  const blocked = listNames(waiting.map(({ partition }) => partition));
-  const impact = waiting.length === 0 ? "" : `: it blocks read_committed consumers of ${blocked}` +
-    (groups.length === 0 ? "" : ` (groups: ${listNames(groups)})`);
-  const text = `the transaction ${subject} has been open for ${seconds(openMs)}${impact}`;
+  const text = `the transaction ${subject} has been open for ${seconds(openMs)}${impactOf(row)}`;
   const abort = suggestCommand("walrus cli transactions abort", [`${producerId}`]);
   if (state === "hanging") {
     const advice =
@@ -201,6 +231,21 @@ function problemOf(row: Row): ClusterProblem {
   const partitionNames = listNames(partitions);
   const advice = `It is ${state}, and completes when writes to ${partitionNames} succeed again`;
   return { severity: "warning", text, advice };
+}
+
+function impactOf({ groups, waiting }: Row): string {
+  const readers = (["groups", "queues"] as const).flatMap((kind) => {
+    const names = [...new Set(waiting.flatMap((each) => each[kind] ?? []))];
+    return names.length === 0 ? [] : `${kind}: ${listNames(names)}`;
+  });
+  const impacts: string[] = [];
+  if (waiting.length > 0) {
+    const partitions = listNames(waiting.map(({ partition }) => partition));
+    const names = readers.length === 0 ? "" : ` (${readers.join("; ")})`;
+    impacts.push(`blocks read_committed consumers of ${partitions}${names}`);
+  }
+  if (groups.length > 0) impacts.push(`holds the offsets of group ${listNames(groups)}`);
+  return impacts.length === 0 ? "" : `: it ${impacts.join(", and ")}`;
 }
 
 function seconds(ms: number): string {

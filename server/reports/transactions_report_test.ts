@@ -43,7 +43,12 @@ async function check(known: TransactionReport | null, { isStillOpen = true } = {
       idOf: () => Promise.resolve(known?.transactionalId ?? null),
       producers: () => Promise.resolve([{ ...OPEN, openFrom: isStillOpen ? 10 : null }]),
     },
-    positionsIn: () => Promise.resolve(new Map([["mail", 10], ["uncommitted", 11], ["audit", 3]])),
+    positionsIn: () =>
+      Promise.resolve(
+        new Map([["mail", 10], ["uncommitted", 11], ["audit", 3], ["past a marker", 9]]),
+      ),
+    hasMessageAt: (_, offset) => Promise.resolve(offset < 9),
+    queuesOf: () => ["senders"],
     wallMs: 32_000,
   });
   return transactionProblems(report).map((each) => `${each.severity}: ${problemLine(each)}`);
@@ -52,9 +57,10 @@ async function check(known: TransactionReport | null, { isStillOpen = true } = {
 Deno.test("transactionProblems() names an old transaction, its user, and the blocked groups", async () => {
   assert.deepEqual(await check(KNOWN), [
     "note: the transaction billing-1 of user alice has been open for 31 s: it blocks " +
-    "read_committed consumers of orders/1 (groups: audit, mail). It times out after 60 s. If its producer is down, run: " +
+    "read_committed consumers of orders/1 (groups: mail, past a marker; queues: senders). It times out after 60 s. If its producer is down, run: " +
     "walrus cli transactions abort 7",
   ]);
+  assert.match(`${await check({ ...KNOWN, groups: ["g"] })}`, /and holds the offsets of group g\./);
   assert.deepEqual(await check({ ...KNOWN, startedMs: 31_000 }), []);
   assert.match(
     `${await check({ ...KNOWN, state: "committing" })}`,

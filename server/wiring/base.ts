@@ -18,7 +18,7 @@ import {
 import type { ClientWork, Passwords } from "../common/mod.ts";
 import type { BaseContext } from "../features/contract/mod.ts";
 import type { NodeComponents } from "../features/mod.ts";
-import { Metadata, type MetadataState } from "../metadata/mod.ts";
+import { Metadata, type MetadataState, TopicIds } from "../metadata/mod.ts";
 import type { MetricRegistry } from "../metrics/mod.ts";
 import { RangeCache } from "../partitions/mod.ts";
 import type { DecompressionBudget } from "../records/mod.ts";
@@ -68,7 +68,11 @@ export function wireBase(
   const { id: nodeId, nodeEpoch } = self;
   const { random, crc32c = crc32cByTables } = world;
   const clock = new ClusterClock(world.clock, { othersMs: () => peers.wallClocksMs(), logger });
-  const metadata = new Metadata({ ...deps, clock });
+  const metadata = new Metadata({
+    ...deps,
+    clock,
+    topicIds: new TopicIds(deps.identity.clusterId!),
+  });
   const settings = new NodeSettings(config, metadata);
   const meter = new AppendMeter(work);
   const cache = new RangeCache(clock, memory.bytesOf("readCache"));

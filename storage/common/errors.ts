@@ -64,12 +64,13 @@ export function storeFailure(cause: unknown): StoreFailedError {
 
 /**
  * There is not enough free space for this append. No acknowledged data is lost, and appends succeed
- * again once space is available. If the process is killed before then, the rejected records may
- * still be on disk.
+ * again once space is available.
  */
 export class DiskFullError extends Error {
   /** The error name. Set explicitly, because bundlers may rename classes. */
   override readonly name = "DiskFullError";
+  /** Whether the records may reappear if the process is killed before space is available. */
+  mayBeStored = false;
 }
 
 /** A record or batch exceeds the store's size limit. */

@@ -754,6 +754,7 @@ export class GroupCommit implements CommitCycles {
       `${(error as Error).message} Acknowledged data is safe; fix the cause and retry.`,
       { cause: error },
     );
+    diskFullError.mayBeStored = this.#needsNewEpoch && unwrittenCatalogRecords === null;
     cycle.returnBatches(new Map(cycle.dirty.map((log, at) => [log, cycle.stagedFramesAt(at)])));
     this.#filling.returnBatches(new Map(cycle.dirty.map((log) => [log, log.stagedFrames])));
     cycle.rejectAll(diskFullError);

@@ -265,7 +265,7 @@ Deno.test("The runbook for lost messages gives up one message that is corrupt on
       });
 
       // Without a terminal or --yes, it only shows the loss. The runbook then lists it again.
-      assert.match(await run("walrus cli damage accept"), /^1 bits.* has lost offset 7 /);
+      assert.match(await run("walrus cli damage accept --all"), /^1 bits.* has lost offset 7 /);
 
       const runbook = new URL("../../docs/operating/runbooks/disks.md", import.meta.url);
       const section = (await Deno.readTextFile(runbook)).split("\n## ")

@@ -219,6 +219,31 @@ Deno.test("A followed log stops at a compressed file, and continues after gunzip
     await ship("1 2 3");
   }));
 
+Deno.test("A followed log is refused at its next start if the topic was re-created", () =>
+  inFolder((folder) =>
+    withCluster({}, async ({ cluster: { addresses } }) => {
+      await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
+      await client.createTopic("t");
+      fs.writeFileSync(`${folder}/log`, "1\n");
+      const start = () =>
+        startCommand(`cli --addr ${addresses} put t -F -f ${folder}/log`, {
+          XDG_STATE_HOME: folder,
+        });
+      const first = start();
+      await until(
+        "the line is stored",
+        async () => (await client.offsets("t"))[0]!.lastStableOffset === 1,
+      );
+      first.child.kill("SIGTERM");
+      assert.equal(await first.code, 0);
+      await client.deleteTopic("t");
+      await client.createTopic("t");
+      const second = start();
+      assert.equal(await second.code, 1);
+      assert.match(second.text, /was deleted and created again/);
+    }, { nodes: 1 })
+  ));
+
 Deno.test("A finished load of a file isn't resumed from the progress of an idle stream", () =>
   inFolder((folder) =>
     withCluster({}, async ({ cluster: { addresses } }) => {

@@ -17,6 +17,12 @@ const advice =
 /** The codecs of earlier releases that served only an RPC that is gone. Nothing stores those. */
 const REMOVED_RPC_CODECS = /^RPC health\.probe |health_calls\.ts PROBE_FIELDS/;
 
+/** The new actions need metadata version 7, and the caller of `purge` accepts both results. */
+const WIDENED = new Set([
+  'queues.decide request/args/1 was "reject" | "release", and is "cancel" | "reject" | "release" | "run"',
+  "queues.purge response/result was void, and is number",
+]);
+
 const versions = frozenVersions();
 const last = versions.at(-1)!;
 
@@ -51,7 +57,7 @@ Deno.test("RPCs and stored JSON keep the ids, encodings and shapes of the last r
     const { methods } = await declarationsAt(frozen.format);
     return [
       ...differences("RPC", { frozen: frozen.methods, current: methods }),
-      ...shapeChanges(frozen.shapes, jsonShapes(methods)),
+      ...shapeChanges(frozen.shapes, jsonShapes(methods)).filter((line) => !WIDENED.has(line)),
     ];
   }));
 

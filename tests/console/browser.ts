@@ -96,8 +96,8 @@ export async function faultsOf(page: Page): Promise<string[]> {
  * `deno test -A FILE -- DIRECTORY`.
  */
 export async function assertUsable(page: Page, name: string): Promise<void> {
-  for (const [width, colorScheme] of [[390, "dark"], [1280, "light"]] as const) {
-    await page.setViewportSize({ width, height: 800 });
+  for (const [width, height, colorScheme] of [[320, 568, "dark"], [1280, 800, "light"]] as const) {
+    await page.setViewportSize({ width, height });
     await page.emulateMedia({ colorScheme, reducedMotion: "reduce" });
     assert.deepEqual(await faultsOf(page), [], `${name} at ${width} px`);
     if (Deno.args[0]) await page.screenshot({ path: `${Deno.args[0]}/${name}-${width}.png` });

@@ -117,7 +117,7 @@ async function use(
     await dialog.getByLabel("Type orders").fill("orders");
     await client.http("DELETE /v1/topics/orders");
     await client.register("orders");
-    await confirm("applied");
+    await confirm("refused");
     assert.equal((await client.http<TopicDetails>("GET /v1/topics/orders")).messageCount, 0);
   });
 
@@ -158,22 +158,21 @@ async function use(
     await open("Delete…", "queue mailer loses up to 1 dead letter");
     await goTo("queues/jobs/mailer");
     await open("Discard all…", "Discard 1 dead letter");
+    await dialog.getByText("from now on remain").waitFor();
     await reject(2);
-    await confirm("refused");
-    await produce("jobs", 1);
+    await confirm("applied");
+    assert.equal((await queue()).deadLetters, 1);
     await goTo("queues");
-    await open("Delete…", "and 2 dead letters");
+    await open("Delete…", "and 1 dead letter");
     await assertUsable(page, "delete-queue");
-    await reject(3);
-    await confirm("refused");
   });
 
-  await step("doesn't redrive after a change of settings, or save a deleted queue", async () => {
+  await step("redrives after a change of settings, but doesn't save a deleted queue", async () => {
     await goTo("queues/jobs/mailer");
     await open("Redrive all…", "its copy is appended");
     await assertUsable(page, "redrive");
     await client.http(`PUT ${QUEUE}`, { settings: { "share.auto.offset.reset": "latest" } });
-    await confirm("refused");
+    await confirm("applied");
     await page.getByRole("link", { name: "Settings" }).click();
     await page.getByLabel("share.delivery.count.limit").fill("3");
     await client.http("DELETE /v1/topics/jobs");
@@ -230,7 +229,8 @@ async function use(
     await confirm("refused");
     await goTo("users/rita");
     await open("Change password…", "Sessions that used");
-    await dialog.getByLabel("Password").fill("another");
+    for (const label of ["Password", "Repeat it"]) await dialog.getByLabel(label).fill("another");
+    await assertUsable(page, "password");
     await client.http("DELETE /v1/users/rita");
     await confirm("refused");
     await assert.rejects(client.http("GET /v1/users/rita"));

@@ -319,6 +319,8 @@ async function useConsole(
     await page.getByRole("link", { name: "Transactions" }).click();
     await page.getByText("No open transactions").waitFor();
     await openTransaction(clientPorts[0]!, { id: "importer", topic: "orders" });
+    await row(/importer.*orders · 1 unstable message\s*Abort/).waitFor();
+    await client.commit("orders", 1005, { group: "billing" });
     await row(/importer.*orders · 1 unstable message, blocking billing/).waitFor();
   });
 
@@ -479,6 +481,10 @@ async function useConsole(
     await page.getByLabel("Password", { exact: true }).fill("sesame");
     await page.getByRole("button", { name: "Log in" }).click();
     await page.getByRole("button", { name: "carol" }).waitFor();
+    await usersBy(owner).setPassword("carol", "another");
+    await page.getByText("Your session has ended").waitFor();
+    await page.getByRole("button", { name: "Continue without a login" }).click();
+    await row("orders").waitFor();
   });
 
   assert.deepEqual(browser.problems, []);

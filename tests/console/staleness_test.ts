@@ -100,7 +100,7 @@ async function use(
       const [name, topic, problem] of [
         ["bob ", "orders", "Remove the space"],
         ["José", "orders", "Nobody can log in as José"],
-        ["bob", "orders ", "No topic can be named “orders ”"],
+        ["bob", "orders ", "Remove the space"],
         ["bob", "orders, logs", "No topic can be named “orders, logs”"],
       ] as const
     ) {

@@ -151,6 +151,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await open(scene, "lone");
     await fact(page, /Replicas\s*1 \(only one copy\)$/);
     await assertUsable(page, "one-copy");
+    await client.http("POST /v1/topics/orders/queues/packers/accept-loss");
     const { code, out } = await walrus([
       "cli",
       "--addr",

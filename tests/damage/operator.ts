@@ -26,7 +26,7 @@ interface AnnouncedLoss {
  * The commands in the advice of `check` that change something, and need no argument from the
  * operator.
  */
-const REMEDIES = /walrus cli (damage accept|transactions abort \d+|backup new-prefix)/g;
+const REMEDIES = /walrus cli (damage accept --all|transactions abort \d+|backup new-prefix)/g;
 
 /** Operates one site. */
 export class Operator {

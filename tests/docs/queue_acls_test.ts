@@ -18,8 +18,9 @@ const RESOURCES: Record<string, { resource: string; name: string }> = {
 
 /** By row. Each throws `ForbiddenError` if it lacks a right. */
 const OPERATIONS: Record<string, (client: WalrusClient) => Promise<unknown>> = {
-  async "Consume, purge, seek, redrive"(client) {
+  async "Consume, cancel, purge, seek, redrive"(client) {
     await client.http(`POST ${QUEUE}/acquire?waitMs=0`);
+    await client.queue("t", "q").cancel({ partition: 0, offset: 1000 });
     await client.http(`POST ${QUEUE}/purge`);
     await client.http(`POST ${QUEUE}/seek`, { to: "latest" });
     await client.http(`POST ${QUEUE}/redrive`);

@@ -170,7 +170,17 @@ export const PARTS: Readonly<Record<string, Part>> = {
   console: {
     summary: "tasks in the web console with a real browser, and a schema registry",
     phases: files(
-      ...["console", "topics", "consumers", "proxy", "sign_on", "keycloak", "cluster", "worker"]
+      ...[
+        "console",
+        "incidents",
+        "topics",
+        "consumers",
+        "proxy",
+        "sign_on",
+        "keycloak",
+        "cluster",
+        "worker",
+      ]
         .concat("mirror", "messages", "schemas", "staleness", "confirmations").map((name) =>
           `tests/console/${name}_test.ts`
         ),

@@ -10,6 +10,7 @@ import { errorNameOf } from "../../server/protocols/kafka/apis/error_table.ts";
 import { code, table } from "./markdown.ts";
 
 const MEANINGS: Readonly<Record<ErrorCode, string>> = {
+  changed: "The object is no longer in the state that the request expects. Nothing was done.",
   concurrentTransactions: "The producer's previous transaction is still completing. Retry.",
   conflict: "The request is invalid in the current state of the cluster.",
   corrupt: "A replica's data is corrupt. Another replica may be intact.",

@@ -80,6 +80,8 @@ export class Compactor {
   readonly #job: BackgroundJob;
   /** Plans from the last check, for the led partitions that are compacted or have a run due. */
   #plans: ReadonlyMap<string, Plan> = new Map();
+  /** See `PlanView.checkedBefore`. An entry survives a change of leaders. */
+  readonly #checked: Map<string, { before: number; topicEpoch: number }> = new Map();
   #running: string | null = null;
   #isWorking = false;
   #cleaner: CleanerThread | null = null;
@@ -142,6 +144,7 @@ export class Compactor {
   /** Handles a change to a partition's metadata, which may have sealed a segment. */
   partitionChanged(name: string): void {
     const partition = this.#deps.routes.partitionNow(name);
+    if (partition === undefined) this.#checked.delete(name);
     if (partition !== undefined && isCompacted(partition.topic)) this.#checkIn(CHECK_DELAY_MS);
   }
 
@@ -223,7 +226,9 @@ export class Compactor {
     const compactsKeys = isCompacted(partition.topic);
     if (!compactsKeys && !partition.segments.some(({ stateBytes }) => stateBytes)) return null;
     const backup = isBackedUp(partition.topic) ? this.#deps.backup : null;
+    const checked = this.#checked.get(name);
     const view = {
+      checkedBefore: checked?.topicEpoch === partition.topicEpoch ? checked.before : 0,
       wallMs: clock.earliestWallMs(),
       lastStableOffset: led.lastStableOffset,
       highWatermark: led.highWatermark,
@@ -231,8 +236,10 @@ export class Compactor {
       liveBytes: () => queues.liveBytesOf(name),
     };
     const plan = compactsKeys ? planOf(partition, view) : null;
-    const statePlan = plan?.isDue ? null : statePlanOf(partition, view);
-    return statePlan === null ? plan : { ...plan ?? IDLE_PLAN, ...statePlan, isDue: true };
+    const statePlan = plan?.isDue && !plan.needsTombstone ? null : statePlanOf(partition, view);
+    return statePlan === null
+      ? plan
+      : { ...plan ?? IDLE_PLAN, ...statePlan, isDue: true, needsTombstone: false };
   }
 
   /** Ends an abandoned run in metadata, so that the nodes delete its partial segment. */
@@ -287,7 +294,7 @@ export class Compactor {
     this.#running = name;
     const compact = async () => {
       otherReplicasFor(this.#deps, partition); // Fail before reading if too few nodes are available.
-      await new CompactionRun(this.#deps, {
+      const run = new CompactionRun(this.#deps, {
         partition,
         plan,
         cleaner: this.#cleaner ??= startCleaner(),
@@ -296,7 +303,12 @@ export class Compactor {
           removedBytes += bytes;
           this.#totals.removedBytes += Math.max(0, bytes);
         },
-      }).run();
+      });
+      if (plan.needsTombstone && !await run.mayHaveTombstone()) {
+        this.#checked.set(name, { before: plan.readBefore, topicEpoch: partition.topicEpoch });
+        return;
+      }
+      await run.run();
       this.#totals.runs++;
       const ms = Math.round(clock.nowMs() - startMs);
       logger.log("debug", "compacted a partition", { partition: name, removedBytes, ms });

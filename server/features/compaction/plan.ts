@@ -11,15 +11,19 @@ import { valueOf } from "../../common/mod.ts";
 import {
   isFolded,
   isHole,
+  isInternal,
   openSegmentOf,
   type PartitionInfo,
   retentionOf,
   type SegmentInfo,
+  TOMBSTONE_WAIT_MS_MAX,
   TOPIC_SETTINGS,
 } from "../../metadata/mod.ts";
 
 /** Maximum number of segments merged into one. The metadata command lists each of them. */
 const MERGED_MAX = 1000;
+/** With a short `segment.ms`, a tombstone waits for its compaction this many times as long. */
+const TOMBSTONE_WAIT_SEGMENTS = 10;
 /**
  * Maximum number of offsets in a merged or imported segment. Gap records for that many offsets use
  * 64 KiB.
@@ -42,6 +46,8 @@ export interface PlanView {
    * topic is backed up.
    */
   readonly uploadDelayMs?: number | undefined;
+  /** The uncompacted messages before this offset are known to include no tombstone. */
+  readonly checkedBefore?: number | undefined;
 }
 
 /** The plan for one compaction run. */
@@ -62,6 +68,8 @@ export interface Plan {
   /** The dirty fraction of the bytes that the run would rewrite. */
   readonly dirtyRatio: number;
   readonly isDue: boolean;
+  /** Whether the run is due only if the uncompacted messages include a tombstone. */
+  readonly needsTombstone?: boolean;
   /** Whether an open transaction blocks the compaction of sealed segments. */
   readonly isHeldBack: boolean;
   /** Whether an overdue upload blocks the compaction of sealed segments. */
@@ -131,7 +139,19 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     dates.some(({ before, ms }) =>
       before > compaction.purgedBefore && isOlder(ms, 2 * tombstoneMs)
     );
+  // A few tombstones never reach the dirty ratio. A segment's messages are no older than the seal
+  // of the segment before it.
+  const waitMs = Math.min(
+    TOMBSTONE_WAIT_MS_MAX,
+    TOMBSTONE_WAIT_SEGMENTS * valueOf(TOPIC_SETTINGS.segmentMs, topic.settings),
+  );
+  const knownBefore = Math.max(compaction.cleanedBefore, view.checkedBefore ?? 0);
+  const oldest = isDue || isInternal(topic.name)
+    ? -1
+    : cleanable.findIndex((segment) => endOf(segment) > knownBefore);
+  const needsTombstone = oldest >= 0 && isOlder(sealed[Math.max(0, oldest - 1)]!.sealedMs, waitMs);
   return {
+    needsTombstone,
     readBefore,
     cleanBefore,
     purgeBefore,
@@ -139,7 +159,8 @@ export function planOf(partition: PartitionInfo, view: PlanView): Plan {
     dirtyBytes: bytesOf(sealed.filter(isDirty)),
     dirtyRatio,
     // A topic that was switched to compaction waits until its ranges are unfolded.
-    isDue: isDue && cleanBefore > sealed[0]!.baseOffset && !sealed.some(isFolded),
+    isDue: (isDue || needsTombstone) && cleanBefore > sealed[0]!.baseOffset &&
+      !sealed.some(isFolded),
     isHeldBack: lastStableOffset < openSegmentOf(partition).baseOffset,
     isWaitingForBackup: unstored !== undefined && isOlder(unstored.sealedMs, uploadDelayMs!),
   };

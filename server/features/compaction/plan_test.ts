@@ -98,3 +98,20 @@ Deno.test("mayJoin() merges at most 2^31 offsets", () => {
     });
   assert.deepEqual([joins(2 ** 31 - 10), joins(2 ** 31 - 9)], [true, false]);
 });
+
+Deno.test("planOf() looks for a tombstone in messages that have waited for six days, once", () => {
+  const partition = partitionWith({}, { cleanedBefore: 30 });
+  const dueMs = 3000 + 6 * 86_400_000;
+  const planAt = (wallMs: number, checkedBefore = 0) => {
+    const plan = planOf(partition, {
+      lastStableOffset: 41,
+      highWatermark: 41,
+      wallMs,
+      checkedBefore,
+    });
+    return [plan.isDue, plan.needsTombstone];
+  };
+  assert.deepEqual(planAt(dueMs - 1), [false, false]);
+  assert.deepEqual(planAt(dueMs), [true, true]);
+  assert.deepEqual(planAt(dueMs, 40), [false, false]);
+});

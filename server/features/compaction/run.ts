@@ -87,6 +87,13 @@ export class CompactionRun {
     });
   }
 
+  /** Reads the uncompacted messages, and returns whether a tombstone may be among them. */
+  async mayHaveTombstone(): Promise<boolean> {
+    await this.#resetCleaner();
+    const { endOffset, firstTombstone } = await this.#indexKeys();
+    return firstTombstone < Infinity || endOffset < this.#plan.readBefore;
+  }
+
   /** Runs the compaction. After a failure, metadata may still show the run as in progress. */
   async run(): Promise<void> {
     const { cleanBefore, purgeBefore, stateOnly } = this.#plan;

@@ -11,6 +11,7 @@ import type { ClusterClock } from "../../cluster/membership/cluster_clock.ts";
 import type { Liveness, Placer } from "../../cluster/placement/mod.ts";
 import type {
   BackgroundJobs,
+  Expecting,
   FailureTimeouts,
   MemoryBudget,
   NodeConfig,
@@ -180,6 +181,6 @@ export interface MirroredTopics {
   ): Promise<void>;
   /** Throws if the copy could not be created `after` that many other new partitions. */
   validateMirrored(topic: string, copy: { partitions: number; after: number }): void;
-  changeSettings(topic: string, settings: SettingChanges): Promise<void>;
-  deleteRecords(partition: string, offset: number, topicId: string): Promise<number>;
+  changeSettings(topic: string, settings: SettingChanges): Promise<unknown>;
+  deleteRecords(partition: string, offset: number, expecting: Expecting): Promise<number>;
 }

@@ -91,6 +91,7 @@ import type { NodeContext } from "../contract/mod.ts";
 import type { GroupApi, ListedGroup } from "./group_api.ts";
 import { GroupExpiry } from "./group_expiry.ts";
 import type { LagProbe } from "./offsets/lag_probe.ts";
+import { type GroupCondition, requireGroupCondition } from "./group_condition.ts";
 
 /**
  * Target size of a `reportMembers` response, in JSON characters. No more groups are added once it
@@ -418,9 +419,10 @@ export class GroupCoordinator implements GroupApi {
     groupId: string,
     commits: readonly OffsetCommit[],
     caller: string,
+    condition?: GroupCondition,
   ): Promise<void> {
     validateNames(groupId);
-    const request = { groupId, member: NON_MEMBER, caller, segment };
+    const request = { groupId, member: NON_MEMBER, caller, segment, condition };
     const [error = null] = await this.#commit(request, commits);
     if (error !== null) throw error;
   }
@@ -459,13 +461,15 @@ export class GroupCoordinator implements GroupApi {
 
   /** Returns an error or `null` per commit. */
   #commit(
-    { caller, groupId, member, segment = null }: MemberCommit & {
+    { caller, condition, groupId, member, segment = null }: MemberCommit & {
       segment?: number | null;
+      condition?: GroupCondition | undefined;
     },
     commits: readonly OffsetCommit[],
   ): Promise<(unknown | null)[]> {
     return this.#serveGroup(groupId, caller, async (nowMs, owner) => {
       const errors = this.#commitErrorsOf({ groupId, member }, commits, nowMs);
+      if (condition) this.#requireCondition(groupId, condition);
       const isAdvance = ({ offset, partition }: OffsetCommit) => {
         const stored = this.#deps.committedOffsets.table.offsetOf(partition, groupId);
         const info = this.#deps.routes.partitionNow(partition.name);
@@ -484,6 +488,14 @@ export class GroupCoordinator implements GroupApi {
       countSkipped();
       return errors;
     }, segment);
+  }
+
+  /** ⛔ No `await` may come between this check and the append. */
+  #requireCondition(groupId: string, condition: GroupCondition): void {
+    const stored = this.#deps.committedOffsets.table.groups.get(groupId);
+    const exists = stored !== undefined || this.#groups.has(groupId);
+    const offsets = [...stored?.offsets ?? [], ...this.writer.inFlightOf(groupId)];
+    requireGroupCondition(condition, exists ? offsets : null, this.#deps.routes);
   }
 
   #commitErrorsOf(
@@ -610,9 +622,10 @@ export class GroupCoordinator implements GroupApi {
   }
 
   /** Deletes an empty group and its committed offsets. */
-  async delete(segment: number | null, groupId: string): Promise<void> {
+  async delete(segment: number | null, groupId: string, condition?: GroupCondition): Promise<void> {
     const committed = await this.fetchOffsets(groupId, null);
     await this.log.serve(async () => {
+      if (condition) this.#requireCondition(groupId, condition);
       const loaded = this.#find(groupId);
       if (loaded === undefined && committed.size === 0) throw groupNotFound(groupId);
       if (loaded !== undefined && !loaded.group.isUnused) {

@@ -5,6 +5,7 @@
  */
 
 import {
+  type Expecting,
   mapConcurrently,
   type OffsetChange,
   OffsetOutOfRangeError,
@@ -31,6 +32,7 @@ import { GroupError, groupNotFound } from "./group_error.ts";
 import { type MembersReport, notEmptyMessage } from "./member_report.ts";
 import type { FeatureBroker } from "../contract/mod.ts";
 import { storeMirroredOffsets } from "./mirrored_offsets.ts";
+import { type GroupCondition, requireGroupCondition } from "./group_condition.ts";
 
 /**
  * Declares an RPC for the named coordinator method. The method's first parameter must be the
@@ -126,9 +128,10 @@ export class GroupCalls implements Forwarding {
     group: string,
     commits: readonly OffsetCommit[],
     owner: string,
+    condition?: GroupCondition,
   ): Promise<void> {
     await this.#deps.ensureOffsetsTopic();
-    await this.#call(this.#rpc.commitAsNonMember, group, commits, owner);
+    await this.#call(this.#rpc.commitAsNonMember, group, commits, owner, condition);
   }
 
   commitAsMember(request: MemberCommit, commits: readonly OffsetCommit[]): Promise<void> {
@@ -169,8 +172,8 @@ export class GroupCalls implements Forwarding {
   }
 
   /** Deletes an empty group and its committed offsets. */
-  delete(group: string): Promise<void> {
-    return this.#call(this.#rpc.delete, group);
+  delete(group: string, expecting?: Expecting): Promise<void> {
+    return this.#call(this.#rpc.delete, group, expecting);
   }
 
   /** Describes a group. Returns `null` if it doesn't exist. */
@@ -221,7 +224,7 @@ export class GroupCalls implements Forwarding {
     { owner = "" }: Owned = {},
   ): Promise<OffsetChange[]> {
     const { clock, committedOffsets, routes } = this.#deps;
-    const { isDryRun, partition: index = null, to, topic } = target;
+    const { expected, isDryRun, partition: index = null, to, topic } = target;
     const info = await routes.mustFindPartition(partitionName(topic, index ?? 0));
     let requested = index === null ? info.topic.partitions : [info];
     const isListed = typeof to === "object" && "offsets" in to;
@@ -269,7 +272,14 @@ export class GroupCalls implements Forwarding {
     const commits = requested.map(({ name, topicEpoch }, i) => (
       { partition: { name, topicEpoch }, groupId: group, offset: found[i]!, commitMetadata }
     ));
-    if (!isDryRun) await this.commitGroupOffsets(group, commits, owner);
+    const moves = (isListed ? to.offsets : []).flatMap(({ from, offset, partition }) =>
+      from ? [{ partition: partitionName(topic, partition), offset, from }] : []
+    );
+    const condition = expected || moves.length > 0 ? { expected, moves } : undefined;
+    // A coordinator of the last release checks no condition, and a dry run doesn't reach one.
+    const stored = committedOffsets.table.groups.get(group)?.offsets ?? null;
+    if (condition) requireGroupCondition(condition, stored, routes);
+    if (!isDryRun) await this.commitGroupOffsets(group, commits, owner, condition);
     return requested.map(({ index, name }, i) => (
       { topic, partition: index, from: previousOffsets.get(name)?.offset ?? null, to: found[i]! }
     ));

@@ -25,3 +25,4 @@ export { compilePattern } from "./topic_catalog.ts";
 export type { OffsetToCommit } from "./offset_commits.ts";
 export { NAME_CHARS_MAX } from "./group_names.ts";
 export type * from "./group_api.ts";
+export { groupVersionOf } from "./group_condition.ts";

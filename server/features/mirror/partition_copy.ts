@@ -578,7 +578,9 @@ export class PartitionCopy {
     }
     if (info.topic.mirror === undefined || this.isStopped) return;
     this.#trimmedMs = clock.nowMs();
-    broker().mirroredTopics.deleteRecords(info.name, offset, routes.topicIds.of(info.topic))
+    broker().mirroredTopics.deleteRecords(info.name, offset, {
+      expected: [routes.topicIds.of(info.topic)],
+    })
       .catch((error) => this.fail(`failed to advance the log start offset: ${error.message}`));
   }
 }

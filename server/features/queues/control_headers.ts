@@ -15,7 +15,7 @@
  * @module
  */
 
-import { DELIVER_AFTER, parseDeliverAfter } from "../../../wire/deliver_after.ts";
+import { type DelayLimits, DELIVER_AFTER, parseDeliverAfter } from "../../../wire/deliver_after.ts";
 
 export { DELIVER_AFTER, deliverAfterIn } from "../../../wire/deliver_after.ts";
 
@@ -42,16 +42,13 @@ export function isForOtherQueue([, , name, value]: Fields, queue: string): boole
     !!value && NAME_DECODER.decode(value) !== queue;
 }
 
-/**
- * Returns the error message for the first invalid header, or `null`. For `dateMs`, see
- * `deliverAfterIn`.
- */
+/** Returns the error message for the first invalid header, or `null`. */
 export function problemWithHeaders(
   headers: readonly { readonly name: string; readonly value: Uint8Array | null }[],
-  dateMs: number,
+  limits: DelayLimits,
 ): string | null {
   for (const { name, value } of headers) {
-    const time = name === DELIVER_AFTER && value !== null ? parseDeliverAfter(value, dateMs) : 0;
+    const time = name === DELIVER_AFTER && value !== null ? parseDeliverAfter(value, limits) : 0;
     if (typeof time === "string") return time;
   }
   return null;

@@ -11,7 +11,9 @@ const DUE_MS = Date.parse("2027-01-31T08:00:00Z");
 
 function parse(...texts: string[]): number | string {
   const headers = texts.flatMap((text) => [DELIVER_AFTER, text]);
-  return deliverAfterIn([null, null, ...headers.map((t) => new TextEncoder().encode(t))], NOW_MS);
+  return deliverAfterIn([null, null, ...headers.map((t) => new TextEncoder().encode(t))], {
+    dateMs: NOW_MS,
+  });
 }
 
 Deno.test("deliverAfterIn() parses the timestamp formats of common languages, and rounds up", () => {

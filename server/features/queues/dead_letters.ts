@@ -95,6 +95,9 @@ export interface FoundDeadLetter extends LocatedDeadLetter {
   readonly copy: Pick<Message, "headers" | "key" | "value"> | null;
 }
 
+/** What a redrive needs of a dead letter. */
+export type Redrivable = Pick<FoundDeadLetter, "copy" | "deadLetterOffset" | "offset">;
+
 /** A committed dead letter, with the run that contains its message. */
 export interface SentDeadLetter extends LocatedDeadLetter {
   readonly run: Run;
@@ -301,7 +304,7 @@ function deadLetterOf(
 export async function appendRedrivenCopy(
   deps: DeadLetterDeps,
   { index, quotaOwner, queue }: DeadLetterSource,
-  { copy, deadLetterOffset, offset }: FoundDeadLetter,
+  { copy, deadLetterOffset, offset }: Redrivable,
 ): Promise<boolean> {
   const headers = [
     { name: TARGET_QUEUE_HEADER, value: ENCODER.encode(queue.name) },

@@ -76,6 +76,7 @@ export class PartsWriter {
   head: ListKey | null = null;
   lastMs = 0;
   lowestOffset = Infinity;
+  endOffset = 0;
   readonly #partBytes: number;
   #writer = new ByteWriter();
 
@@ -94,6 +95,7 @@ export class PartsWriter {
     this.head ??= { dateMs, first };
     this.lastMs = dateMs;
     this.lowestOffset = Math.min(this.lowestOffset, first);
+    this.endOffset = Math.max(this.endOffset, end);
   }
 
   /** Completes the current part. Call it after the last entry. */

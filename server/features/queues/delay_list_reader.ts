@@ -20,7 +20,8 @@ import { PartReader } from "./delay_list_part.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import { DelayLists, LIST_BOUNDS, mergeLists } from "./delay_lists.ts";
 import type { QueueState } from "./queue_state.ts";
-import type { CurrentTime, StoredList } from "./queue_types.ts";
+import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
+import { type ListedMessage, ListSearch } from "./delay_list_search.ts";
 
 /**
  * Maximum time that workers keep polling while a part is read or a list is written, in
@@ -95,9 +96,36 @@ export class DelayListReader {
     this.#onChange = options.onChange;
   }
 
-  /** No list has a message at or after this offset. */
-  get endOffset(): number {
-    return this.#lists.endOffset;
+  /** Starts a search for a message. `key` has its offset, and its probable due time. */
+  newSearch(key: ListKey): ListSearch {
+    const { scheduler } = this.#partition.deps.clock;
+    const read = async (list: StoredList, part: number) => {
+      if (scheduler.isTimeUp) await scheduler.next("request");
+      return await this.#read(list, part);
+    };
+    return new ListSearch(this.#state.stored, { key, read });
+  }
+
+  /** Takes a message out of the lists in which a search has found it. */
+  remove(found: readonly ListedMessage[], offset: number): void {
+    for (const list of new Set(found.map(({ list }) => list))) this.#lists.remove(list, offset);
+  }
+
+  /** Whether a list may have a message before this offset. */
+  hasBefore(end: number): boolean {
+    return this.#state.stored.lists.some(({ lowestOffset }) => lowestOffset < end);
+  }
+
+  /** Drops the lists that have only messages before `end`, and returns the number of those. */
+  dropBefore(end: number): number {
+    return this.#lists.purge(end);
+  }
+
+  /** Rewrites one list without its messages before `end`, and returns their number. */
+  rewriteWithout(end: number): Promise<number> {
+    const choose = () =>
+      this.#state.stored.lists.filter(({ lowestOffset }) => lowestOffset < end).slice(0, 1);
+    return this.#partition.deps.lists.merges.run(() => this.#merge(choose, end));
   }
 
   end(): void {
@@ -245,21 +273,23 @@ export class DelayListReader {
     }
   }
 
-  /** Merges the lists that `choose` returns into one new list. */
-  async #merge(choose: () => StoredList[]): Promise<void> {
+  /** Merges the lists that `choose` returns into one new list. See `DelayLists.replace`. */
+  async #merge(choose: () => StoredList[], purgedBefore = 0): Promise<number> {
     const partition = this.#partition;
     const lists = this.#lists;
     // Commit first, so that no append contains two merged lists.
     if (partition.hasUnsavedLists) await partition.commit();
     const sources = choose();
-    const writer = lists.newWriter();
+    const removed = sources.map((list) => list.removed);
+    const merge = { purgedBefore, removed, sources, writer: lists.newWriter() };
     const read = (list: StoredList, part: number) =>
       partition.deps.clock.scheduler.next("background").then(() => this.#read(list, part));
-    await mergeLists(sources, { mark: this.#state.stored.mark, read, writer });
+    await mergeLists(merge, { mark: this.#state.stored.mark, read });
     const { lost } = this.#state.stored;
-    lists.replace(sources, writer);
+    const purged = lists.replace(merge);
     partition.deps.onLost(this.#state.stored.lost - lost);
     this.#onChange();
     await partition.commit();
+    return purged;
   }
 }

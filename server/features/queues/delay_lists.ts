@@ -15,14 +15,19 @@
  *                    due: the watermark advances
  * ```
  *
+ * A message that an operator takes out of a list stays in its part. The list's descriptor names it
+ * as removed, until a merge drops it.
+ *
  * @module
  */
 
 import type { ListBounds } from "../../common/mod.ts";
-import { compareKeys, type PartReader, PartsWriter } from "./delay_list_part.ts";
+import { compareKeys, type ListEntry, PartReader, PartsWriter } from "./delay_list_part.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
 import { assertContained } from "../contract/mod.ts";
+import { bisect } from "../../../world/mod.ts";
+import type { ReadPart } from "./delay_list_search.ts";
 
 /**
  * Maximum number of messages in the lists of one queue and partition. Further delayed messages stay
@@ -38,6 +43,12 @@ export const LISTS_MAX = 128;
  */
 const MERGED_PARTS_MAX = 96;
 
+/**
+ * Above this number of removed offsets, a list is rewritten without them. Each state record that
+ * changes a list repeats them all.
+ */
+const REMOVED_MAX = 512;
+
 /** The default {@link ListBounds}. */
 export const LIST_BOUNDS: ListBounds = { runsDelayed: 256, partBytes: 16 * 1024, merged: 8 };
 
@@ -51,13 +62,10 @@ export const NO_MARK: ListKey = { dateMs: 0, first: 0 };
 export class DelayLists {
   readonly #state: QueueState;
   readonly #bounds: ListBounds;
-  /** No list has a message at or after this offset. */
-  endOffset: number;
 
   constructor(state: QueueState, bounds: ListBounds) {
     this.#state = state;
     this.#bounds = bounds;
-    this.endOffset = state.stored.next;
   }
 
   /** Whether enough messages are delayed to create a list, and the limits allow one. */
@@ -86,7 +94,6 @@ export class DelayLists {
     const earliestMs = stored.mark.dateMs + 1;
     const entries = this.#state.removeDelayed(at)
       .map((run) => run.dateMs < earliestMs ? { ...run, dateMs: earliestMs } : run);
-    this.endOffset = entries.reduce((most, { end }) => Math.max(most, end), this.endOffset);
     const writer = this.newWriter();
     for (const entry of entries.sort(compareKeys)) writer.add(entry);
     this.#add(writer, entries.reduce((sum, { end, first }) => sum + end - first, 0));
@@ -96,9 +103,9 @@ export class DelayLists {
     return new PartsWriter(this.#bounds.partBytes);
   }
 
-  #add(writer: PartsWriter, left: number): void {
+  #add(writer: PartsWriter, left: number, removed: readonly number[] = []): void {
     writer.endPart();
-    const { head, lastMs, lowestOffset, parts } = writer;
+    const { endOffset, head, lastMs, lowestOffset, parts } = writer;
     this.#state.stored.lists.push({
       segment: 0,
       position: 0,
@@ -109,6 +116,8 @@ export class DelayLists {
       head: head!,
       lastMs,
       lowestOffset,
+      endOffset,
+      removed,
     });
   }
 
@@ -159,19 +168,37 @@ export class DelayLists {
       list.head = { dateMs, first };
       return 0;
     }
-    const end = Math.min(reader.end, first + count);
+    const { removed } = list;
+    const nextRemoved = removed[bisect(removed.length, (at) => removed[at]! < first)] ?? Infinity;
+    const isRemoved = nextRemoved === first;
+    const end = isRemoved ? first + 1 : Math.min(reader.end, first + count, nextRemoved);
     for (const { head } of stored.lists) {
       assertContained(
         compareKeys(head, reader) >= 0,
         "the watermark skips no message of another delay list",
       );
     }
-    this.#state.admit({ first, end, attempts, dateMs, lease: null, cause: null });
     stored.mark = { dateMs, first: end };
     list.head = stored.mark;
+    if (isRemoved) return 0;
+    this.#state.admit({ first, end, attempts, dateMs, lease: null, cause: null });
     list.left = Math.max(0, list.left - (end - first));
     if (list.left === 0) this.drop(list);
     return end - first;
+  }
+
+  /** Takes a pending message out of a list. */
+  remove(list: StoredList, offset: number): void {
+    list.removed = [...list.removed, offset].sort((a, b) => a - b);
+    if (--list.left === 0) this.drop(list);
+  }
+
+  /** Drops the lists that have only messages before `end`, and returns the number of those. */
+  purge(end: number): number {
+    const lists = this.#state.stored.lists.filter(({ endOffset }) => endOffset <= end);
+    const count = remainingIn(lists);
+    for (const list of lists) this.drop(Object.assign(list, { left: 0 }));
+    return count;
   }
 
   /** Removes a list. Its remaining messages are counted as lost. */
@@ -182,10 +209,16 @@ export class DelayLists {
     if (stored.lists.length === 0) stored.mark = NO_MARK;
   }
 
-  /** Returns lists of similar remaining size to merge, or an empty array if there are too few. */
+  /**
+   * Returns lists of similar remaining size to merge, or the list with the most removed offsets, or
+   * an empty array.
+   */
   toMerge(): StoredList[] {
     const { lists } = this.#state.stored;
     const { merged } = this.#bounds;
+    if (lists.reduce((sum, { removed }) => sum + removed.length, 0) > REMOVED_MAX) {
+      return [lists.reduce((a, b) => b.removed.length > a.removed.length ? b : a)];
+    }
     if (lists.length < merged) return [];
     const mergeable = lists.filter(({ part, parts }) => parts - part <= MERGED_PARTS_MAX)
       .sort((a, b) => a.left - b.left);
@@ -198,15 +231,31 @@ export class DelayLists {
    * due during the merge have already moved to memory, but are still in the merged list. They are
    * not delivered twice, because every list is read only from `mark` on: the due time and offset up
    * to which messages have moved to memory.
+   *
+   * Returns the number of pending messages that the merge has left out for `merge.purgedBefore`.
    */
-  replace(sources: readonly StoredList[], merged: PartsWriter): void {
+  replace({ purgedBefore, removed: omitted, sources, writer }: Merge): number {
     const { stored } = this.#state;
-    const left = remainingIn(sources);
+    const pending = remainingIn(sources);
     const isDropped = sources.some((list) => list.left > 0 && !stored.lists.includes(list));
-    if (left === 0 || isDropped) return;
-    if (merged.head === null) return sources.forEach((list) => list.left > 0 && this.drop(list));
-    stored.lists = stored.lists.filter((list) => !sources.includes(list));
-    this.#add(merged, left);
+    if (pending === 0 || isDropped) return 0;
+    // ⛔ Offsets that were removed during the merge are still in its result.
+    const removed = sources.flatMap((list, index) => [
+      ...new Set(list.removed).difference(new Set(omitted[index])),
+    ]).sort((a, b) => a - b);
+    writer.endPart();
+    const left = purgedBefore > 0
+      ? pendingIn(writer.parts, { mark: stored.mark, removed })
+      : pending;
+    if (writer.head === null || left === 0) {
+      for (const list of sources) {
+        this.drop(purgedBefore > 0 ? Object.assign(list, { left: 0 }) : list);
+      }
+    } else {
+      stored.lists = stored.lists.filter((list) => !sources.includes(list));
+      this.#add(writer, left, removed);
+    }
+    return pending - left;
   }
 
   /**
@@ -224,37 +273,64 @@ function remainingIn(lists: readonly StoredList[]): number {
   return lists.reduce((sum, { left }) => sum + left, 0);
 }
 
-/**
- * Merges the unread entries of several delay lists into `writer`, ordered by due time and then by
- * offset. A list is stored as a sequence of records, called parts.
- *
- * @param options `read` returns a reader for a part, or `null` if the part is lost.
- */
+function pendingIn(
+  parts: readonly Uint8Array[],
+  { mark, removed }: { mark: ListKey; removed: readonly number[] },
+): number {
+  let count = 0;
+  for (const part of parts) {
+    const reader = new PartReader(part);
+    for (let hasEntry = reader.seek(mark); hasEntry; hasEntry = reader.next()) {
+      const { end, first } = reader;
+      count += end - first - removed.filter((offset) => offset >= first && offset < end).length;
+    }
+  }
+  return count;
+}
+
+/** A merge of delay lists into `writer`. */
+export interface Merge {
+  readonly sources: readonly StoredList[];
+  /** The removed offsets of each source, at the start of the merge. They are left out. */
+  readonly removed: readonly (readonly number[])[];
+  /** Messages before this offset are left out too. */
+  readonly purgedBefore: number;
+  readonly writer: PartsWriter;
+}
+
+/** Merges the entries from `mark` on, ordered by due time and then by offset. */
 export async function mergeLists(
-  sources: readonly StoredList[],
-  { mark, read, writer }: {
-    mark: ListKey;
-    read: (list: StoredList, part: number) => Promise<PartReader | null>;
-    writer: PartsWriter;
-  },
+  { purgedBefore, removed, sources, writer }: Merge,
+  { mark, read }: { mark: ListKey; read: ReadPart },
 ): Promise<void> {
-  const cursors: { list: StoredList; part: number; reader: PartReader }[] = [];
-  const open = async (list: StoredList, from: number) => {
+  const cursors: { source: number; part: number; reader: PartReader }[] = [];
+  const open = async (source: number, from: number) => {
+    const list = sources[source]!;
     for (let part = from; part < list.parts; part++) {
       const reader = await read(list, part);
       if (reader?.seek(mark)) {
-        cursors.push({ list, part, reader });
+        cursors.push({ source, part, reader });
         return;
       }
     }
   };
-  for (const list of sources) await open(list, list.part);
+  const add = (entry: ListEntry, omitted: readonly number[]) => {
+    if (omitted.length === 0 && entry.first >= purgedBefore) return writer.add(entry);
+    const { attempts, dateMs, end: entryEnd } = entry;
+    let first = Math.max(entry.first, purgedBefore);
+    for (let at = bisect(omitted.length, (at) => omitted[at]! < first); first < entryEnd; at++) {
+      const end = Math.min(entryEnd, omitted[at] ?? Infinity);
+      if (first < end) writer.add({ attempts, dateMs, first, end });
+      first = end + 1;
+    }
+  };
+  for (const [source, { part }] of sources.entries()) await open(source, part);
   while (cursors.length > 0) {
     let least = cursors[0]!;
     for (const cursor of cursors) if (compareKeys(cursor.reader, least.reader) < 0) least = cursor;
-    writer.add(least.reader);
+    add(least.reader, removed[least.source]!);
     if (least.reader.next()) continue;
     cursors.splice(cursors.indexOf(least), 1);
-    await open(least.list, least.part + 1);
+    await open(least.source, least.part + 1);
   }
 }

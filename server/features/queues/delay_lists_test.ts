@@ -60,10 +60,15 @@ class Both {
     this.#endMerge = null;
     if (end !== null) return end();
     const sources = lists.toMerge();
-    const writer = lists.newWriter();
+    const merge = {
+      purgedBefore: 0,
+      removed: sources.map(({ removed }) => removed),
+      sources,
+      writer: lists.newWriter(),
+    };
     const read = (list: StoredList, part: number) => Promise.resolve(this.#read(list, part));
-    await mergeLists(sources, { mark: this.state.stored.mark, read, writer });
-    this.#endMerge = () => lists.replace(sources, writer);
+    await mergeLists(merge, { mark: this.state.stored.mark, read });
+    this.#endMerge = () => lists.replace(merge);
   }
 
   changeLeader(): void {

@@ -11,14 +11,21 @@
 
 import { Backoff, sleep, type Timer } from "../../../world/mod.ts";
 import {
+  type Expecting,
+  OutcomeUnknownError,
   READ_BYTES_MAX,
-  RejectedError,
+  requireNoMoreSkipped,
   SerialTasks,
   UnavailableError,
   wireMessage,
   withLimit,
 } from "../../common/mod.ts";
-import { logStartOffsetOf, type QueueInfo, retentionOf } from "../../metadata/mod.ts";
+import {
+  logStartOffsetOf,
+  type QueueInfo,
+  requireFormat,
+  retentionOf,
+} from "../../metadata/mod.ts";
 import { isNotLeading } from "../../partitions/mod.ts";
 import { copyDelayMs, sendDeadLetters } from "./dead_letters.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
@@ -30,11 +37,13 @@ import {
   type AcquiredMessages,
   type AcquireRequest,
   BLOCKED_REASONS,
+  type DeadLetterPosition,
   type PartitionQueueReport,
+  type PartitionRedrive,
   type PendingMessage,
-  type RedriveOptions,
   type RedriveOutcome,
   type RedriveResult,
+  type ResetOptions,
 } from "./queue_messages.ts";
 import {
   HELD_DATE_MS,
@@ -43,7 +52,7 @@ import {
   type ReadSpan,
   recordsWith,
 } from "./queue_reads.ts";
-import type { QueueSettings } from "./queue_settings.ts";
+import { type QueueSettings, requireRetained } from "./queue_settings.ts";
 import {
   type Acknowledgement,
   isDue,
@@ -51,9 +60,11 @@ import {
   type QueueState,
   WAITING_MAX,
 } from "./queue_state.ts";
-import type { CurrentTime, Run } from "./queue_types.ts";
+import type { CurrentTime, JobRequest, Run } from "./queue_types.ts";
 import { pendingCountOf, Redrive } from "./redrive.ts";
 import { SpanAllowance } from "./span_memory.ts";
+import { decideOnJob } from "./job_decisions.ts";
+import { DECISIONS_FORMAT } from "./queue_record.ts";
 
 /** Maximum number of reads per take request, so that other requests aren't starved. */
 const READS_MAX = 32;
@@ -267,10 +278,10 @@ export class LeaderQueue {
       this.#scheduleTick(at, ms);
       const span = { first: spans[0]?.first ?? 0, end: spans.at(-1)?.end ?? 0 };
       const lent = request.onBorrowed && read.lend(span, request.onBorrowed);
-      const records = isPortable
-        ? messagesWith(read, span, partition.deps.crc32c)
-        : recordsWith(read, { ...span, first: lent?.end ?? span.first });
-      const sizeBytes = Math.max(records.bytes.length + (lent?.bytes.length ?? 0), read.sizeBytes);
+      const exact = isPortable ? messagesWith(read, spans, partition.deps.crc32c) : null;
+      const records = exact ?? recordsWith(read, { ...span, first: lent?.end ?? span.first });
+      const copiedBytes = records.bytes.length + (lent?.bytes.length ?? 0);
+      const sizeBytes = exact === null ? Math.max(copiedBytes, read.sizeBytes) : copiedBytes;
       return {
         partition: partition.index,
         leaderEpoch: read.leaderEpoch,
@@ -321,6 +332,11 @@ export class LeaderQueue {
     const state = this.#state;
     const settings = this.#settings;
     const { at } = this.#update();
+    for (const { action, ms } of acks) {
+      if (ms !== undefined && action !== "renew") {
+        requireRetained(this.#partition.topic, { name: "delayMs", ms });
+      }
+    }
     let lateSpans = 0;
     let lateOffsets = 0;
     const isValid = (each: Acknowledgement) => {
@@ -376,26 +392,39 @@ export class LeaderQueue {
   }
 
   /**
-   * Releases or rejects a pending message for an operator. Resolves when committed, or with false
-   * if not pending.
+   * Applies an operator's decision. Resolves when it is committed, or with false if the message is
+   * not pending.
    */
-  async decide(offset: number, action: "release" | "reject"): Promise<boolean> {
+  async decide(offset: number, action: JobRequest, expecting?: Expecting): Promise<boolean> {
     // The operator may have listed the message on a previous leader.
     if (offset >= this.#state.stored.next) await this.unfinished();
-    const { at } = this.#update();
-    if (!this.#state.decide(offset, action, { at, policy: this.#settings })) return false;
-    this.#onRunsChanged(at);
+    const isDone = await decideOnJob({
+      id: this.#info.id,
+      partition: this.#partition,
+      state: this.#state,
+      lists: this.lists,
+      policy: this.#settings,
+      update: () => this.#update().at,
+    }, { ...expecting, offset, action });
+    this.#onRunsChanged(this.#partition.now());
+    // ⛔ Also if nothing has changed. This may be the retry of a decision that isn't committed yet.
     await this.#partition.commit();
-    return true;
+    return isDone;
   }
 
   /**
    * Discards all pending messages and continues at `offset`. Returns that offset, clamped to the
-   * partition's range.
+   * partition's range. A previewed skip that the workers have overtaken replays nothing.
    */
-  async reset(offset: number): Promise<number> {
+  async reset(offset: number, { from, replays = true }: ResetOptions = {}): Promise<number> {
     const { end, first } = this.#partition.readableRange(this.#settings);
     const next = Math.max(first, Math.min(offset, end));
+    const { start } = this.#state;
+    requireNoMoreSkipped({ from, offset }, { position: start, what: "the queue's position" });
+    if (!replays || ((from ?? Infinity) <= offset && offset < start)) {
+      await this.#dropBefore(next, { endsLeases: true });
+      return next;
+    }
     this.#state.reset(next);
     this.#invalid.atMs = -Infinity;
     this.#wakeWorkers();
@@ -403,33 +432,53 @@ export class LeaderQueue {
     return next;
   }
 
-  /**
-   * Counts the messages that {@link purge} would drop.
-   * @throws {RejectedError} if it can't spare the later ones.
-   */
-  async countPurged(before: number): Promise<number> {
-    this.#requirePurgeable(before);
-    const { available, delayed, end } = await this.report({ mayRead: false });
-    return Math.max(0, available + delayed - this.#state.waitingFrom(before, end));
-  }
-
-  /** A delay list can only be dropped as a whole. */
-  #requirePurgeable(before: number): void {
-    if (this.#state.stored.lists.length === 0 || this.lists.endOffset <= before) return;
-    throw new RejectedError("delayed jobs may have arrived since the preview: preview it again");
+  /** An upper bound of what {@link purge} would drop. Only the last release calls it. */
+  async countPurged(_before: number): Promise<number> {
+    const { available, delayed } = await this.report({ mayRead: false });
+    return available + delayed;
   }
 
   /**
-   * Drops the available and delayed messages, or those before an offset. Resolves when that is
-   * committed.
+   * Drops the available and delayed messages, or those before an offset. Resolves with their number
+   * when that is committed.
    */
-  async purge(before: number | null = null): Promise<void> {
-    const { end } = this.#update();
-    this.#requirePurgeable(before ?? Infinity);
-    this.#state.purge(Math.min(before ?? Infinity, Math.max(end, this.#state.stored.next)));
-    this.#updateMemoryUsage();
+  purge(before: number | null = null, from: number | null = null): Promise<number> {
+    const end = Math.max(this.#update().end, this.#state.stored.next);
+    const position = this.#state.start;
+    requireNoMoreSkipped({ from, offset: before ?? end }, {
+      position,
+      what: "the queue's position",
+    });
+    return this.#dropBefore(Math.min(before ?? end, end), { endsLeases: false });
+  }
+
+  async #dropBefore(end: number, options: { endsLeases: boolean }): Promise<number> {
+    const state = this.#state;
+    let count = this.gaps.messagesIn({ first: state.stored.next, end }) -
+      state.cancelledBefore(end);
+    // Messages move between the runs and the lists during a rewrite.
+    for (;;) {
+      count += state.purge(end, options) + this.lists.dropBefore(end);
+      if (!this.lists.hasBefore(end)) break;
+      count += await this.lists.rewriteWithout(end).catch((error) => {
+        throw new OutcomeUnknownError(`some jobs may be dropped: ${wireMessage(error)}`);
+      });
+    }
     this.#invalid.atMs = -Infinity;
+    this.#wakeWorkers();
     await this.#partition.commit();
+    return count;
+  }
+
+  /** Accepts the losses so far, so that `check` no longer reports them. Returns their number. */
+  async acceptLoss(): Promise<number> {
+    const { metadata } = this.#partition.deps;
+    requireFormat(metadata.state, { name: "accepting a loss", format: DECISIONS_FORMAT });
+    const { stored } = this.#state;
+    const count = stored.lost - stored.acceptedLost;
+    stored.acceptedLost = stored.lost;
+    await this.#partition.commit();
+    return count;
   }
 
   /** Expires leases, and skips messages below the log start offset. */
@@ -440,6 +489,10 @@ export class LeaderQueue {
     if (this.#state.stored.lists.length > 0) this.#scheduleTick(at, this.lists.advance(at));
     const { next } = this.#state.stored;
     const lost = this.#state.skipTo(first, this.gaps.messagesIn({ first: next, end: first }));
+    if (lost > 0 && this.#state.stored.lost - lost === this.#state.stored.acceptedLost) {
+      const fields = { queue: this.#info.name, partition: this.#partition.name, count: lost };
+      this.#partition.deps.logger.log("warn", "jobs were deleted before they were done", fields);
+    }
     if (lost > 0 || next < first) {
       this.#partition.deps.onLost(lost);
       this.#partition.changed();
@@ -600,10 +653,8 @@ export class LeaderQueue {
    * Redrives as many dead letters as possible within a short time limit. Resolves when that is
    * committed.
    */
-  redriveMessages(
-    { discardsDeleted = false, mayAppend }: RedriveOptions & { mayAppend: boolean },
-  ): Promise<RedriveResult> {
-    return this.#redrive(mayAppend, (redrive) => redrive.all({ discardsDeleted }));
+  redriveMessages(options: PartitionRedrive): Promise<RedriveResult> {
+    return this.#redrive(options.mayAppend, (redrive) => redrive.all(options));
   }
 
   /**
@@ -618,8 +669,13 @@ export class LeaderQueue {
   }
 
   /** See {@link Redrive.discard}. Resolves when that is committed. */
-  discard(only: { topic: string; offset: number } | null): Promise<number> {
+  discard(only: DeadLetterPosition | null): Promise<number> {
     return this.#redrive(false, (redrive) => redrive.discard(only));
+  }
+
+  /** See {@link Redrive.discardBefore}. Resolves when that is committed. */
+  discardBefore(before: DeadLetterPosition): Promise<number> {
+    return this.#redrive(false, (redrive) => redrive.discardBefore(before));
   }
 
   /**
@@ -665,7 +721,7 @@ export class LeaderQueue {
       await withLimit(partition.deps.clock, SCAN_WAIT_MS_MAX, scan);
     }
     const { at, end } = this.#update();
-    const { dead, deadLetterRanges, lost, next, retried, runs } = state.stored;
+    const { acceptedLost, dead, deadLetterRanges, lost, next, retried, runs } = state.stored;
     const { acquired, archiving, delayed, due } = state.counts(at);
     const inLists = this.lists.counts(at);
     const workers = new Map<string, number>();
@@ -675,12 +731,13 @@ export class LeaderQueue {
     }
     const oldest = runs.find((run) => isDue(run, at))?.first ?? next;
     const pending = due + delayed + acquired + archiving + inLists.due + inLists.delayed;
+    const unread = this.gaps.messagesIn({ first: next, end }) - state.cancelledBefore(end);
     return {
       id: this.#info.id,
       partition: partition.index,
       start: state.start,
       end,
-      available: due + inLists.due + this.gaps.messagesIn({ first: next, end }),
+      available: due + inLists.due + Math.max(0, unread),
       delayed: delayed + inLists.delayed,
       acquired,
       deadLettersPending: archiving,
@@ -688,6 +745,8 @@ export class LeaderQueue {
       retriedTotal: retried,
       deadTotal: dead,
       lostTotal: lost,
+      unacceptedLost: lost - acceptedLost,
+      behindTransaction: partition.readableRange({ isUncommitted: true }).end - end,
       deadLetters: pendingCountOf(deadLetterRanges),
       deadLetterRanges,
       ...this.#faults(at, end),

@@ -15,16 +15,17 @@
  * - Delayed messages: `delay_list*.ts` keep them in the log. `control_headers.ts` parses
  *   `walrus-deliver-after`.
  * - Dead letters: `dead_letter*.ts` write them, `pending_dead_letters.ts` lists them, and
- *   `redrive.ts` redrives them.
+ *   `redrive.ts` and `queue_redrive.ts` redrive them.
  * - Memory limits: `pending_message_memory.ts` and `span_memory.ts`.
  * - Administration: `queue_start.ts`, `queue_seek.ts`, `queue_settings.ts`, `queue_reports.ts`,
- *   `queue_metrics.ts` and `pending_messages.ts`.
+ *   `queue_metrics.ts`, `pending_messages.ts` and `job_decisions.ts`.
  *
  * Uses `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
  *
  * @module
  */
 
+export { DECISIONS_FORMAT } from "./queue_record.ts";
 export { FREE_CLOSES_MAX } from "./delivery.ts";
 export * from "./pending_message_memory.ts";
 export * from "./queue_messages.ts";

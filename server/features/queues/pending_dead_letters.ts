@@ -34,6 +34,8 @@ export interface PendingDeadLetters {
   readonly deadLetters: readonly PendingDeadLetter[];
   /** The offset in that topic at which the next page starts, or `null` on the last page. */
   readonly next: number | null;
+  /** The end of that topic, before the page was read. */
+  readonly endOffset: number;
   /** The queue's earlier dead-letter topics that still have pending dead letters. */
   readonly earlierTopics?: string[];
 }
@@ -61,8 +63,8 @@ export async function listPendingDeadLetters(
       ranges.filter((each) => each.topic === topic).map((each) => [partition, each] as const)
     ),
   );
-  const range = byPartition.size === 0 ? null : await rangeOf(routes, topic);
-  if (range === null) return { topic, deadLetters: [], next: null };
+  const range = await rangeOf(routes, topic) ?? { first: 0, end: 0 };
+  const page = { topic, endOffset: range.end };
   const oldest = byPartition.values().reduce((least, each) => Math.min(least, each.from), Infinity);
   const deadLetters: PendingDeadLetter[] = [];
   let offset = Math.max(from, oldest, range.first);
@@ -72,13 +74,13 @@ export async function listPendingDeadLetters(
       const pending = byPartition.get(deadLetter.partition);
       if (pending === undefined || !isPending(pending, deadLetter.deadLetterOffset)) continue;
       if (deadLetters.length === PAGE_DEAD_LETTERS_MAX) {
-        return { topic, deadLetters, next: deadLetter.deadLetterOffset };
+        return { ...page, deadLetters, next: deadLetter.deadLetterOffset };
       }
       deadLetters.push(deadLetter);
     }
     offset = found.end;
   }
-  return { topic, deadLetters, next: offset < range.end ? offset : null };
+  return { ...page, deadLetters, next: offset < range.end ? offset : null };
 }
 
 /**
@@ -89,14 +91,14 @@ export async function partitionOfDeadLetter(
   routes: Routes,
   search: DeadLetterSearch & { offset: number },
 ): Promise<number | null> {
-  const range = search.topic === "" ? null : await rangeOf(routes, search.topic);
+  const range = await rangeOf(routes, search.topic);
   if (range === null || search.offset < range.first || search.offset >= range.end) return null;
   const { deadLetters } = await readDeadLetters(routes, { ...search, count: 1 });
   return deadLetters[0]?.partition ?? null;
 }
 
 /** Reads dead letters. The result doesn't reference the read buffers. */
-function readDeadLetters(
+export function readDeadLetters(
   routes: Routes,
   { quotaOwner, queue, ...query }: DeadLetterSearch & { offset: number; count?: number },
 ): Promise<{ deadLetters: PendingDeadLetter[]; end: number }> {
@@ -114,7 +116,7 @@ function readDeadLetters(
 }
 
 /** Returns the topic's offset range, or `null` if it doesn't exist. */
-async function rangeOf(
+export async function rangeOf(
   routes: Routes,
   topic: string,
 ): Promise<{ first: number; end: number } | null> {
@@ -122,5 +124,5 @@ async function rangeOf(
     const end = await findHighWatermark(routes, topic);
     return { first: logStartOffsetOf(await routes.mustFindPartition(topic)), end };
   };
-  return await find().catch(fallbackOn("unknownTopic", null));
+  return topic === "" ? null : await find().catch(fallbackOn("unknownTopic", null));
 }

@@ -10,6 +10,7 @@ import type { PendingMessage } from "./queue_messages.ts";
 import { readMessage } from "./queue_reads.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Run } from "./queue_types.ts";
+import { jobStateOf } from "./job_decisions.ts";
 
 /** Maximum number of messages listed per state. */
 export const LISTED_MAX = 10;
@@ -51,8 +52,7 @@ export async function pendingMessages(
     if (!isAdded) break;
   }
   const { dateMs } = partition.now();
-  const stateOf = (run: Run): PendingMessage["state"] =>
-    run.lease ? "acquired" : run.dateMs > dateMs ? "delayed" : "available";
+  const stateOf = (run: Run) => jobStateOf(run, { dateMs }).state;
   const byState = Map.groupBy(state.stored.runs.filter(({ cause }) => cause === null), stateOf);
   const sample = [...byState].flatMap(([state, runs]) =>
     runs.values().flatMap(function* ({ attempts, dateMs, end, first, lease }) {

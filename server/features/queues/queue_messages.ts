@@ -129,6 +129,10 @@ export interface QueueNumbers {
   readonly retriedTotal: number;
   readonly deadTotal: number;
   readonly lostTotal: number;
+  /** The part of `lostTotal` that no operator has accepted. */
+  readonly unacceptedLost?: number;
+  /** Offsets that an open transaction hides from the queue: its own, and all later ones. */
+  readonly behindTransaction?: number;
   /** Timestamp of the first available message, in milliseconds since the Unix epoch. */
   readonly oldestMs: number | null;
   /** Whether delivery of new messages has stopped because too many are delayed or archiving. */
@@ -162,4 +166,36 @@ export interface RedriveOptions {
   readonly mayAppend?: boolean;
   /** Discards the dead letters that can't be delivered, instead of keeping them. Default: false. */
   readonly discardsDeleted?: boolean;
+  /** Only the dead letters before this offset of the dead-letter topic. Default: its end. */
+  readonly before?: number | undefined;
+}
+
+/** An offset of a dead-letter topic. */
+export interface DeadLetterPosition {
+  readonly topic: string;
+  readonly offset: number;
+}
+
+/** All dead letters of one partition between two offsets of the dead-letter topic. */
+export interface LocatedDeadLetters {
+  readonly from: number;
+  readonly end: number;
+  readonly offsets: readonly (readonly [deadLetterOffset: number, offset: number])[];
+}
+
+/** A redrive of all dead letters in one partition. */
+export interface PartitionRedrive extends Pick<RedriveOptions, "discardsDeleted"> {
+  readonly mayAppend: boolean;
+  /** Spares the dead letters from here on. Those in other topics are all redriven. */
+  readonly before?: DeadLetterPosition;
+  /** Saves the reads in the topic of `before`. The redrive stops at its end. */
+  readonly located?: LocatedDeadLetters;
+}
+
+/** The options of a seek in one partition. */
+export interface ResetOptions {
+  /** The start offset that a preview has shown. */
+  readonly from?: number | null | undefined;
+  /** With `false`, messages at and after the new offset keep their state. Default: true. */
+  readonly replays?: boolean | undefined;
 }

@@ -44,6 +44,8 @@ export interface QueueRow extends
   /** Number of workers that hold leases, up to 100. */
   workers: number;
   deadLetters: number;
+  /** Lost jobs that no operator has accepted. A node of the last release omits it. */
+  unacceptedLost?: number;
   /** Redeliveries on this node since it started. */
   redeliveries: number;
   /** Age of the first available message, or 0 if there is none. */
@@ -148,6 +150,7 @@ export class QueueMeter {
         workers: report.workers.length,
         deadLetters: report.deadLetters + report.deadLettersPending,
         oldestMs: oldestMs === null ? 0 : Math.max(0, Math.round(clock.wallMs() - oldestMs)),
+        unacceptedLost: report.unacceptedLost,
         isFull: report.isFull,
         problem: report.problem,
         blockedBy: report.blockedBy,
@@ -168,5 +171,7 @@ function reasonRows({ blockedBy, queue, topic }: QueueRow) {
 }
 
 function urgencyOf(row: QueueRow): number {
-  return Number(row.blockedBy.length > 0 || row.delayedMax > DELAYED_MAX / 2);
+  return Number(
+    row.blockedBy.length > 0 || Boolean(row.unacceptedLost) || row.delayedMax > DELAYED_MAX / 2,
+  );
 }

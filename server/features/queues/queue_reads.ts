@@ -5,7 +5,7 @@
  */
 
 import { type Crc32c, RecordBatchBuilder, RecordReader } from "../../../storage/mod.ts";
-import type { Clock } from "../../../world/mod.ts";
+import { bisect, type Clock } from "../../../world/mod.ts";
 import { POOLED_BYTES_MAX, READ_BYTES_MAX } from "../../common/mod.ts";
 import {
   type BatchReader,
@@ -23,6 +23,7 @@ import type { AcquireRequest } from "./queue_messages.ts";
 import type { FoundMessages } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
 import { deliverAfterIn, isForOtherQueue } from "./control_headers.ts";
+import { countOf } from "./delivery.ts";
 
 /** The due time of a message whose `walrus-deliver-after` is invalid: the end of the year 9999. */
 export const HELD_DATE_MS = 253_402_300_799_000;
@@ -282,7 +283,7 @@ function spanOf(
       if (isForOtherQueue(reader.fields(), request.queue)) continue;
     } else if (reader.hasHeaders && (reader.offset < request.end || reader.offset >= dueEnd)) {
       // The queue already knows the due times of the other messages.
-      const time = deliverAfterIn(reader.fields(), request.dateMs);
+      const time = deliverAfterIn(reader.fields(), request);
       if (typeof time === "string") {
         invalid.push({ offset: reader.offset, problem: time });
         dateMs = HELD_DATE_MS;
@@ -332,32 +333,38 @@ export function recordsWith(records: StoredRecords, span: Span): StoredRecords {
 }
 
 /**
- * Copies the records that overlap the span, like {@link recordsWith}. But from a large uncompressed
- * batch, it copies only the span's messages. `PUT` requests are combined into batches of up to a
- * megabyte, of which a worker may want one message. Don't use it for Kafka clients, which receive
- * batches as they were produced.
+ * Copies only the messages of the spans, if they are a small part of a large uncompressed batch.
+ * Otherwise returns `null`. `PUT` requests are combined into batches of up to a megabyte, of which
+ * a worker may want one message, and due messages may be scattered over a batch. Don't use it for
+ * Kafka clients, which receive batches as they were produced.
  */
-export function messagesWith(records: StoredRecords, span: Span, crc32c: Crc32c): StoredRecords {
+export function messagesWith(
+  records: StoredRecords,
+  spans: readonly Span[],
+  crc32c: Crc32c,
+): StoredRecords | null {
+  if (spans.length === 0) return null;
   const reader = new RecordReader(records.bytes);
   let base = records.firstOffset;
-  while (reader.next() && base + reader.offsets <= span.first) base += reader.offsets;
-  const isSubset = span.first < span.end && span.end <= base + reader.offsets &&
-    2 * (span.end - span.first) < reader.offsets;
-  if (!isSubset || !reader.isBatch || reader.end - reader.start < LARGE_BATCH_BYTES) {
-    return recordsWith(records, span);
-  }
+  while (reader.next() && base + reader.offsets <= spans[0]!.first) base += reader.offsets;
+  const isSubset = spans.at(-1)!.end <= base + reader.offsets &&
+    2 * countOf(spans) < reader.offsets;
+  if (!isSubset || !reader.isBatch || reader.end - reader.start < LARGE_BATCH_BYTES) return null;
   try {
     const batch = reader.payload();
-    const stays = ({ relativeOffset }: BatchReader) =>
-      relativeOffset >= span.first - base && relativeOffset < span.end - base;
+    const stays = ({ relativeOffset }: BatchReader) => {
+      const offset = base + relativeOffset;
+      return (spans[bisect(spans.length, (at) => spans[at]!.end <= offset)]?.first ?? Infinity) <=
+        offset;
+    };
     const kept = decodeBatchHeader(batch).codec === "none" && filterBatch(batch, { crc32c, stays });
-    if (!kept || kept.isWhole) return recordsWith(records, span);
+    if (!kept || kept.isWhole) return null;
     const builder = new RecordBatchBuilder(kept.bytes.length + RECORD_HEADROOM_BYTES);
     builder.addBatch(kept.bytes, { messages: kept.end - kept.start, timestampMs: 0 });
     return { bytes: builder.bytes, firstOffset: base + kept.start };
   } catch (error) {
     if (!(error instanceof RecordBatchError)) throw error;
-    return recordsWith(records, span); // the batch is corrupt after these messages
+    return null; // the batch is corrupt after these messages
   }
 }
 

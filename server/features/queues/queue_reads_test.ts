@@ -35,13 +35,14 @@ Deno.test("messagesWith() returns the span's messages unchanged", async () => {
   await fc.assert(fc.property(starts, fc.integer({ min: 1, max: 120 }), (first, count) => {
     const span = { first, end: Math.min(first + count, FIRST_OFFSET + 3 * BATCH_MESSAGES) };
     assert.deepEqual(
-      messagesIn(messagesWith(stored, span, crc32c), span),
+      messagesIn(messagesWith(stored, [span], crc32c) ?? stored, span),
       messagesIn(stored, span),
     );
   }));
 });
 
-Deno.test("messagesWith() copies only the requested message of a large batch", () => {
-  const { bytes } = messagesWith(longBatches(), { first: 1150, end: 1151 }, crc32c);
-  assert.ok(bytes.length < 600, `${bytes.length} bytes`);
+Deno.test("messagesWith() copies only the requested messages of a large batch", () => {
+  const spans = [{ first: 1110, end: 1111 }, { first: 1150, end: 1152 }];
+  const copy = messagesWith(longBatches(), spans, crc32c)!;
+  assert.deepEqual([...messagesOf(copy)].map(({ offset }) => offset), [1110, 1150, 1151]);
 });

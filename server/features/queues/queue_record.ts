@@ -17,6 +17,7 @@
  * | 4 | number of delay lists | unless 0, followed by the watermark's time and offset |
  * | 4 | per list: segment, position, parts | only the parts that the watermark hasn't passed |
  * | 4 | per list: remaining count, head time, head offset, last time, lowest offset | see `StoredList` |
+ * | 32 | per list: number of removed offsets, those offsets | only with section 4, which it follows |
  * | 8 | per splice: 1 + number of unchanged runs before it | 0 terminates the splices |
  * | 8 | per splice: number of removed runs | the inserted runs follow |
  * | 8 | per run: length | 0 terminates the runs |
@@ -25,6 +26,9 @@
  * | 8 | kinds 1 to 3: time | due time, lease expiry, or failure time |
  * | 8 | kinds 2 and 3: string | lease holder, or failure cause |
  * | 8 | kind 2: string | worker name |
+ * | 16 | accepted losses, number of decisions ahead | for each: 2 × offset, plus 1 if it is cancelled |
+ *
+ * Sections 16 and 32 need {@link DECISIONS_FORMAT}.
  *
  * A run whose lease is not persistent is written as due, so the next leader redelivers its
  * messages.
@@ -37,10 +41,15 @@ import { readVarint, writeVarint } from "../../common/mod.ts";
 import { QueueState, type StoredQueue, wallTimeAfter } from "./queue_state.ts";
 import type { CurrentTime, Run } from "./queue_types.ts";
 
+/** The first metadata version that stores cancelled jobs and accepted losses. */
+export const DECISIONS_FORMAT = 7;
+
 const HAS_TOTALS = 1;
 const HAS_DEAD_LETTERS = 2;
 const HAS_LISTS = 4;
 const HAS_RUNS = 8;
+const HAS_DECISIONS = 16;
+const HAS_REMOVED = 32;
 const DUE = 0;
 const DELAYED = 1;
 const ACQUIRED = 2;
@@ -61,6 +70,10 @@ export interface QueueImage {
   readonly totals: Fields;
   readonly deadLetterRanges: Fields;
   readonly lists: Fields;
+  /** Empty if no list has removed offsets. */
+  readonly removed: Fields;
+  readonly acceptedLost: number;
+  readonly ahead: StoredQueue["ahead"];
   /** The runs in their persisted form. */
   readonly runs: readonly Run[];
   /** The in-memory runs from which `runs` was derived. */
@@ -72,13 +85,16 @@ const NO_IMAGE: QueueImage = {
   totals: [],
   deadLetterRanges: NONE,
   lists: NONE,
+  removed: [],
+  acceptedLost: 0,
+  ahead: [],
   runs: [],
   source: [],
 };
 
 /** Returns the queue's current image. It reuses the runs of `before` if none has changed. */
 export function imageOf(queue: StoredQueue, before: QueueImage = NO_IMAGE): QueueImage {
-  const { deadLetterRanges, runs } = queue;
+  const { acceptedLost, ahead, deadLetterRanges, lists, runs } = queue;
   const isSame = areEqual(runs, before.source);
   return {
     totals: TOTALS.map((name) => queue[name]),
@@ -89,6 +105,11 @@ export function imageOf(queue: StoredQueue, before: QueueImage = NO_IMAGE): Queu
       ) => [topic, count, from, redriven.length, ...redriven]),
     ],
     lists: listFieldsOf(queue),
+    removed: lists.some(({ removed }) => removed.length > 0)
+      ? lists.flatMap(({ removed }) => [removed.length, ...removed])
+      : NO_IMAGE.removed,
+    acceptedLost,
+    ahead,
     runs: isSame ? before.runs : storedRunsOf(runs),
     source: isSame ? before.source : runs.slice(),
   };
@@ -192,9 +213,15 @@ export function writeChanges(
   },
 ): void {
   const splices = before.runs === after.runs ? [] : splicesBetween(before.runs, after.runs);
+  const hasSameLists = areEqual(before.lists, after.lists) &&
+    areEqual(before.removed, after.removed);
+  const hasSameDecisions = before.acceptedLost === after.acceptedLost &&
+    (before.ahead === after.ahead || areEqual(before.ahead, after.ahead));
   const sections = (areEqual(before.totals, after.totals) ? 0 : HAS_TOTALS) |
     (areEqual(before.deadLetterRanges, after.deadLetterRanges) ? 0 : HAS_DEAD_LETTERS) |
-    (areEqual(before.lists, after.lists) ? 0 : HAS_LISTS) |
+    (hasSameLists ? 0 : HAS_LISTS) |
+    (hasSameLists || after.removed.length === 0 ? 0 : HAS_REMOVED) |
+    (hasSameDecisions ? 0 : HAS_DECISIONS) |
     (splices.length === 0 ? 0 : HAS_RUNS);
   if (sections === 0) return;
   writeVarint(writer, id);
@@ -202,7 +229,12 @@ export function writeChanges(
   if (sections & HAS_TOTALS) writeFields(writer, after.totals);
   if (sections & HAS_DEAD_LETTERS) writeFields(writer, after.deadLetterRanges);
   if (sections & HAS_LISTS) writeFields(writer, after.lists);
+  if (sections & HAS_REMOVED) writeFields(writer, after.removed);
   if (sections & HAS_RUNS) writeSplices(writer, { splices, runs: after.runs, at });
+  if (sections & HAS_DECISIONS) {
+    const ahead = after.ahead.map(({ isCancelled, offset }) => 2 * offset + Number(isCancelled));
+    writeFields(writer, [after.acceptedLost, ahead.length, ...ahead]);
+  }
 }
 
 function writeFields(writer: ByteWriter, fields: Fields): void {
@@ -293,9 +325,22 @@ export function decodeQueues(bytes: Uint8Array, at: CurrentTime): Map<number, St
     }
     if (sections & HAS_DEAD_LETTERS) readDeadLetters(reader, queue);
     if (sections & HAS_LISTS) readLists(reader, queue);
+    if (sections & HAS_REMOVED) {
+      for (const list of queue.lists) list.removed = readNumbers(reader);
+    }
     if (sections & HAS_RUNS) queue.runs = readSplices(reader, { before: queue.runs, at });
+    if (sections & HAS_DECISIONS) {
+      queue.acceptedLost = readVarint(reader);
+      queue.ahead = readNumbers(reader).map((each) => (
+        { offset: Math.floor(each / 2), isCancelled: each % 2 === 1 }
+      ));
+    }
   }
   return queues;
+}
+
+function readNumbers(reader: ByteReader): number[] {
+  return Array.from({ length: readVarint(reader) }, () => readVarint(reader));
 }
 
 function readDeadLetters(reader: ByteReader, queue: StoredQueue): void {
@@ -305,7 +350,7 @@ function readDeadLetters(reader: ByteReader, queue: StoredQueue): void {
       topic: reader.string(),
       count: readVarint(reader),
       from: readVarint(reader),
-      redriven: Array.from({ length: readVarint(reader) }, () => readVarint(reader)),
+      redriven: readNumbers(reader),
     }),
   );
 }
@@ -324,6 +369,8 @@ function readLists(reader: ByteReader, queue: StoredQueue): void {
     head: { dateMs: next(), first: next() },
     lastMs: next(),
     lowestOffset: next(),
+    endOffset: queue.next,
+    removed: [],
   }));
 }
 

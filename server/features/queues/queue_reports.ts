@@ -14,6 +14,8 @@ const WORKERS_MAX = 100;
 export interface QueueReport extends QueueNumbers {
   /** Never reused, also if the queue is created again. */
   readonly id: number;
+  readonly unacceptedLost: number;
+  readonly behindTransaction: number;
   readonly queue: string;
   readonly topic: string;
   readonly isShareGroup: boolean;
@@ -54,6 +56,8 @@ export function queueReport(
     retriedTotal: sum(({ retriedTotal }) => retriedTotal),
     deadTotal: sum(({ deadTotal }) => deadTotal),
     lostTotal: sum(({ lostTotal }) => lostTotal),
+    unacceptedLost: sum(({ unacceptedLost = 0 }) => unacceptedLost),
+    behindTransaction: sum(({ behindTransaction = 0 }) => behindTransaction),
     oldestMs: oldestMs === Infinity ? null : oldestMs,
     isFull: partitions.some(({ isFull }) => isFull),
     problem: partitions.find(({ problem }) => problem !== null)?.problem ?? null,

@@ -9,11 +9,11 @@ import {
   mapConcurrently,
   OutcomeUnknownError,
   type PartitionOffsets,
-  RejectedError,
+  requireNoMoreSkipped,
   wireMessage,
 } from "../../common/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
-import type { PartitionQueueReport } from "./queue_messages.ts";
+import type { PartitionQueueReport, ResetOptions } from "./queue_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
 import {
   findSeekChange,
@@ -27,58 +27,55 @@ import {
 /** Maximum number of partitions that one call changes concurrently. */
 export const PARTITION_LIMIT: { concurrency: number } = { concurrency: 64 };
 
-/**
- * Limits a purge to the jobs before these offsets. If there are more than `limit`, it is refused.
- */
-export type PurgeScope = PartitionOffsets & { readonly limit?: number | undefined };
-
 /** See `QueueApi.seek`. */
 export interface SeekOptions {
   readonly to: SeekTarget;
   readonly partition: number | null;
   readonly isDryRun: boolean;
+  /** See `ResetOptions`. */
+  readonly replays?: boolean | undefined;
 }
 
-/** See `QueueApi.purge`. `leaders` calls the leader of a partition. */
+/** See `QueueApi.purge`. `purge` calls the leader of a partition. */
 export async function purgeQueue(
   queue: QueueReport,
-  shown: PurgeScope | undefined,
-  leaders: {
-    count: (partition: number, offset: number) => Promise<number>;
-    purge: (partition: number, offset: number | null) => Promise<unknown>;
-  },
+  shown: PartitionOffsets | undefined,
+  purge: (
+    partition: number,
+    offset: number | null,
+    from: number | null,
+  ) => Promise<number | undefined>,
 ): Promise<number> {
   const all: { report: PartitionQueueReport; offset: number | null }[] = shown
     ? reportsAt(queue, shown)
     : requireReports(queue, null).map((report) => ({ report, offset: null }));
-  const targets = all.filter(({ report }) => report.start < report.end);
-  // ⛔ All leaders agree before any changes.
-  const counts = await mapConcurrently(
-    targets,
-    async ({ offset, report: { available, delayed, partition } }) =>
-      offset === null ? available + delayed : await leaders.count(partition, offset),
-    PARTITION_LIMIT,
-  );
-  const count = counts.reduce((sum, each) => sum + each, 0);
-  if (count > (shown?.limit ?? Infinity)) {
-    throw new RejectedError(
-      `nothing was done, because it would now purge ${count} jobs: look at the queue again`,
-    );
+  const starts = new Map(shown?.offsets.map(({ from, partition }) => [partition, from]));
+  for (const { offset, report: { partition, start: position } } of all) {
+    const what = "the queue's position";
+    requireNoMoreSkipped({ from: starts.get(partition), offset: offset ?? 0 }, { position, what });
   }
-  await changeAll(targets, ({ offset, report }) => leaders.purge(report.partition, offset));
-  return count;
+  const counts = await changeAll(
+    all.filter(({ report }) => report.start < report.end),
+    // A leader of the last release returns no count.
+    async ({ offset, report }) =>
+      await purge(report.partition, offset, starts.get(report.partition) ?? null) ??
+        report.available + report.delayed,
+  );
+  return counts.reduce((sum, each) => sum + each, 0);
 }
 
 /** See `QueueApi.seek`. `reset` moves one partition, and returns the effective offset. */
 export async function seekQueue(
   queue: QueueReport,
-  { isDryRun, partition, to }: SeekOptions,
+  { isDryRun, partition, replays, to }: SeekOptions,
   { reset, routes, topic }: {
     routes: Routes;
     topic: string;
-    reset: (partition: number, offset: number) => Promise<number>;
+    reset: (partition: number, offset: number, options: ResetOptions) => Promise<number>;
   },
 ): Promise<SeekChange[]> {
+  const listed = typeof to === "object" && "offsets" in to ? to.offsets : [];
+  const shown = new Map(listed.map(({ from, partition }) => [partition, from]));
   const targets: Omit<Parameters<typeof findSeekChange>[1], "topic">[] =
     typeof to === "object" && "offsets" in to
       ? reportsAt(queue, to).map(({ offset, report }) => ({ report, to: { offset } }))
@@ -89,17 +86,23 @@ export async function seekQueue(
     (target) => findSeekChange(routes, { topic, ...target }),
     PARTITION_LIMIT,
   );
+  // Each leader checks this again. Here, a refusal leaves all partitions unchanged.
+  for (const { from: position, partition, to: offset } of changes) {
+    const what = "the queue's position";
+    requireNoMoreSkipped({ from: shown.get(partition), offset }, { position, what });
+  }
   if (isDryRun) return changes;
-  return await changeAll(changes, async (change) => (
-    { ...change, to: await reset(change.partition, change.to) }
-  ));
+  return await changeAll(changes, async (change) => {
+    const options = { from: shown.get(change.partition) ?? null, replays: replays ?? true };
+    return { ...change, to: await reset(change.partition, change.to, options) };
+  });
 }
 
 /**
  * After a partial success, throws {@link OutcomeUnknownError}, because other errors imply that
  * nothing changed.
  */
-async function changeAll<T, R>(
+export async function changeAll<T, R>(
   partitions: readonly T[],
   change: (partition: T) => Promise<R>,
 ): Promise<R[]> {

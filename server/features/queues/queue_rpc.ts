@@ -54,6 +54,8 @@ export const QUEUE_RPC = defineService("queues", {
   redriveMessages: changeRpc<"redriveMessages">(),
   redriveSingle: changeRpc<"redriveSingle">(),
   unfinished: changeRpc<"unfinished">(),
+  discardBefore: changeRpc<"discardBefore">(),
+  acceptLoss: changeRpc<"acceptLoss">(),
 });
 
 /** Serves {@link QUEUE_RPC} for the partitions that this node leads. */
@@ -78,5 +80,7 @@ export function serveQueues(
     redriveMessages: (call) => leader.change(call, (queue) => queue.redriveMessages(...call.args)),
     redriveSingle: (call) => leader.change(call, (queue) => queue.redriveSingle(...call.args)),
     unfinished: (call) => leader.change(call, (queue) => queue.unfinished()),
+    discardBefore: (call) => leader.change(call, (queue) => queue.discardBefore(...call.args)),
+    acceptLoss: (call) => leader.change(call, (queue) => queue.acceptLoss()),
   });
 }

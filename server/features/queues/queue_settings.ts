@@ -15,6 +15,7 @@ import {
   type DescribedSetting,
   describeSettings,
   integer,
+  InvalidSettingError,
   milliseconds,
   type Setting,
   type SettingValues,
@@ -27,6 +28,8 @@ import {
   DEAD_LETTER_TOPIC_SETTING,
   defaultDeadLetterTopicOf,
   type QueueInfo,
+  retentionOf,
+  type TopicInfo,
 } from "../../metadata/mod.ts";
 import type { QueuePolicy } from "./queue_types.ts";
 
@@ -168,6 +171,16 @@ export const GROUP_SETTINGS = defineSettings("group", {
     kafka: { default: "5000" },
   },
 });
+
+/** @throws {InvalidSettingError} if the topic would delete a job before such a delay ends. */
+export function requireRetained(topic: TopicInfo, delay: { name: string; ms: number }): void {
+  const { ms } = retentionOf(topic);
+  if (ms === null || delay.ms <= ms) return;
+  throw new InvalidSettingError(
+    `${delay.name}=${delay.ms} exceeds retention.ms=${ms} of ${topic.name}, so the job would be ` +
+      "deleted before it runs: shorten the delay, or raise the retention",
+  );
+}
 
 /** The effective settings of one queue. */
 export class QueueSettings implements QueuePolicy {

@@ -29,6 +29,8 @@ import { DELIVERY_UNLIMITED, deliveryMaxOf, FREE_CLOSES_MAX } from "./delivery.t
 import { EndedLeases, type LeaseHistory } from "./ended_leases.ts";
 import type {
   CurrentTime,
+  DecisionAhead,
+  JobAction,
   Lease,
   ListKey,
   QueuePolicy,
@@ -130,6 +132,10 @@ export interface StoredQueue {
   dead: number;
   /** Cumulative count of messages that were deleted or unreadable before they were acknowledged. */
   lost: number;
+  /** The part of `lost` that an operator has accepted. */
+  acceptedLost: number;
+  /** Sorted by offset. Those before `next` are obsolete. */
+  ahead: readonly DecisionAhead[];
   /** The pending dead letters, with one element per dead-letter topic. */
   deadLetterRanges: DeadLetterRange[];
 }
@@ -188,6 +194,8 @@ export class QueueState {
       retried: 0,
       dead: 0,
       lost: 0,
+      acceptedLost: 0,
+      ahead: [],
       deadLetterRanges: [],
     });
   }
@@ -287,6 +295,7 @@ export class QueueState {
     wanted: { count: number; lease: Lease; delivered?: number; isBusy?: boolean | undefined },
     { at, policy }: { at: CurrentTime; policy: QueuePolicy },
   ): AcquiredSpan[] {
+    const messages = this.#withDecisions(read.messages);
     let left = Math.min(wanted.count, policy.acquiredMax - this.#acquired);
     const acquired: AcquiredSpan[] = [];
     let { delivered = 0 } = wanted;
@@ -306,7 +315,7 @@ export class QueueState {
     };
     const { stored } = this;
     let after = read.first;
-    for (const { end, first } of [...read.messages, { first: read.end, end: read.end }]) {
+    for (const { end, first } of [...messages, { first: read.end, end: read.end }]) {
       if (after >= stored.next) break;
       this.#change({ first: after, end: first }, (run) => isWaiting(run) ? [] : [run]);
       this.#change({ first, end }, acquireRun);
@@ -315,7 +324,7 @@ export class QueueState {
     // ⛔ `next` advances past a message only when it is added to the runs, and never past offsets
     // that weren't read.
     if (stored.next < read.first) return acquired;
-    for (const found of read.messages) {
+    for (const found of messages) {
       if (found.end <= stored.next) continue;
       const first = Math.max(stored.next, found.first);
       stored.next = first;
@@ -450,13 +459,56 @@ export class QueueState {
     return true;
   }
 
+  /** The decisions on messages that the queue hasn't read yet. */
+  get ahead(): readonly DecisionAhead[] {
+    const { stored } = this;
+    if ((stored.ahead[0]?.offset ?? Infinity) < stored.next) {
+      stored.ahead = stored.ahead.filter(({ offset }) => offset >= stored.next);
+    }
+    return stored.ahead;
+  }
+
+  isCancelledAhead(offset: number): boolean {
+    return this.ahead.some((each) => each.offset === offset && each.isCancelled);
+  }
+
+  /** Counts the cancelled messages from `next` to `end`. */
+  cancelledBefore(end: number): number {
+    return this.ahead.filter(({ isCancelled, offset }) => isCancelled && offset < end).length;
+  }
+
+  /** Records a decision, which takes effect when the queue reads the message. */
+  decideAhead(decision: DecisionAhead): void {
+    const others = this.ahead.filter(({ offset }) => offset !== decision.offset);
+    this.stored.ahead = [...others, decision].sort((a, b) => a.offset - b.offset);
+  }
+
+  /** Removes the cancelled messages, and the delay of the released ones. */
+  #withDecisions(messages: readonly FoundMessages[]): readonly FoundMessages[] {
+    const { ahead } = this;
+    if (ahead.length === 0) return messages;
+    const result: FoundMessages[] = [];
+    for (const { dateMs, end, first: start } of messages) {
+      let first = start;
+      let index = bisect(ahead.length, (at) => ahead[at]!.offset < start);
+      for (; index < ahead.length && ahead[index]!.offset < end; index++) {
+        const { isCancelled, offset } = ahead[index]!;
+        if (first < offset) result.push({ first, end: offset, dateMs });
+        if (!isCancelled) result.push({ first: offset, end: offset + 1, dateMs: 0 });
+        first = offset + 1;
+      }
+      if (first < end) result.push({ first, end, dateMs });
+    }
+    return result;
+  }
+
   /**
-   * Releases or rejects a message for an operator, without a lease. Returns false if it has no run
-   * or is archiving.
+   * Applies an operator's decision, without a lease. Returns false if the message has no run or is
+   * archiving.
    */
   decide(
     offset: number,
-    action: "release" | "reject",
+    action: JobAction,
     now: { at: CurrentTime; policy: QueuePolicy; cause?: string },
   ): boolean {
     if (this.runAt(offset)?.cause !== null) return false;
@@ -464,6 +516,7 @@ export class QueueState {
     const cause = now.cause ??
       (isLast ? "rejected by an operator" : "released by an operator");
     this.#change({ first: offset, end: offset + 1 }, (run) => {
+      if (action === "cancel") return [];
       if (run.lease === null && !isLast) return [{ ...run, dateMs: 0 }];
       if (run.lease !== null) this.#ended.add(run, { holder: run.lease.holder, ending: "revoke" });
       // Count an attempt only if a worker holds the message.
@@ -483,7 +536,7 @@ export class QueueState {
     const { stored } = this;
     const count = read.messages.reduce((sum, { end, first }) => sum + end - first, 0);
     if (read.first !== stored.next || count > this.capacity) return;
-    for (const found of read.messages) this.admit({ ...NO_RUN, ...found });
+    for (const found of this.#withDecisions(read.messages)) this.admit({ ...NO_RUN, ...found });
     stored.next = read.end;
   }
 
@@ -613,7 +666,7 @@ export class QueueState {
     if (firstOffset <= (stored.runs[0]?.first ?? stored.next)) return 0;
     const before = stored.lost;
     this.loseWaiting({ first: 0, end: firstOffset });
-    stored.lost += newMessageCount;
+    stored.lost += Math.max(0, newMessageCount - this.cancelledBefore(firstOffset));
     stored.next = Math.max(stored.next, firstOffset);
     return stored.lost - before;
   }
@@ -691,23 +744,22 @@ export class QueueState {
     }
   }
 
-  /** Counts the available and delayed offsets from `first` to `end`, apart from delay lists. */
-  waitingFrom(first: number, end: number): number {
-    const { next, runs } = this.stored;
-    return runs.filter(isWaiting).reduce(
-      (sum, run) => sum + Math.max(0, run.end - Math.max(first, run.first)),
-      Math.max(0, end - Math.max(first, next)),
-    );
-  }
-
   /**
-   * Drops all available and delayed messages before `end`. O8: acquired and archiving messages are
-   * not affected.
+   * Drops the available and delayed messages before `end`, apart from those in delay lists. Returns
+   * how many it has removed from the runs.
+   *
+   * @param options O8: acquired messages are affected only with `endsLeases`, and archiving ones
+   * never.
    */
-  purge(end: number): void {
-    this.#change({ first: 0, end }, (run) => isWaiting(run) ? [] : [run]);
-    const next = Math.max(this.stored.next, end);
-    Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
+  purge(end: number, { endsLeases = false } = {}): number {
+    const pending = this.#pending;
+    this.#change({ first: 0, end }, (run) => {
+      if (run.lease === null) return isWaiting(run) ? [] : [run];
+      if (endsLeases) this.#ended.add(run, { holder: run.lease.holder, ending: "revoke" });
+      return endsLeases ? [] : [run];
+    });
+    this.stored.next = Math.max(this.stored.next, end);
+    return pending - this.#pending;
   }
 
   /**
@@ -718,7 +770,7 @@ export class QueueState {
     this.#ended.clear(); // ⛔ Q20: a late accept must not complete a replayed message
     this.#change({ first: 0, end: next }, (run) => run.cause === null ? [] : [run]);
     this.#change({ first: next, end: Infinity }, () => []);
-    Object.assign(this.stored, { next, lists: [], mark: { dateMs: 0, first: 0 } });
+    Object.assign(this.stored, { next, ahead: [], lists: [], mark: { dateMs: 0, first: 0 } });
   }
 
   /**
@@ -800,7 +852,9 @@ export class QueueState {
       changed.push(...replacements);
       if (end < run.end) changed.push({ ...run, first: end });
     }
-    runs.splice(from, to - from, ...changed);
+    // `splice()` moves all later runs, even if the length stays the same.
+    if (changed.length === to - from) changed.forEach((run, at) => runs[from + at] = run);
+    else runs.splice(from, to - from, ...changed);
   }
 
   #count({ end, first, lease }: Run, sign: 1 | -1): void {

@@ -103,4 +103,20 @@ export interface StoredList {
   head: ListKey;
   readonly lastMs: number;
   readonly lowestOffset: number;
+  /** No message of the list is at or after this offset. It is exact until the list is reloaded. */
+  readonly endOffset: number;
+  /** The offsets that an operator has taken out of the list, ascending. `left` excludes them. */
+  removed: readonly number[];
+}
+
+/** `release` makes a job available now, `reject` dead-letters it, and `cancel` drops it. */
+export type JobAction = "release" | "reject" | "cancel";
+
+/** `run` is like `release`, but leaves a job with its worker. */
+export type JobRequest = JobAction | "run";
+
+/** An operator has cancelled or released a message that the queue hasn't read yet. */
+export interface DecisionAhead {
+  readonly offset: number;
+  readonly isCancelled: boolean;
 }

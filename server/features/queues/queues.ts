@@ -10,21 +10,31 @@
 
 import { Backoff, sleep, untilAborted } from "../../../world/mod.ts";
 import {
+  type Expecting,
   InvalidSettingError,
   LimitExceededError,
-  mapConcurrently,
-  OutcomeUnknownError,
   type Owned,
+  type PartitionOffsets,
   partitionsMaxForMemory,
   READ_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
+  requireExpected,
+  sameIdentity,
   UnavailableError,
   UnknownQueueError,
   UnknownTopicError,
   wireMessage,
   withLimit,
 } from "../../common/mod.ts";
-import { isInternal, openSegmentOf, partitionName, type QueueInfo } from "../../metadata/mod.ts";
+import {
+  type Condition,
+  isInternal,
+  openSegmentOf,
+  partitionName,
+  type QueueInfo,
+  queueVersionOf,
+  requireFormat,
+} from "../../metadata/mod.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
 import type { ForwardedTakes } from "./forwarded_takes.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
@@ -41,6 +51,7 @@ import type {
   AcquireRequest,
   LocallyAcquired,
   LocalTakeRequest,
+  PartitionQueueReport,
   PendingMessage,
   RedriveOptions,
   RedriveOutcome,
@@ -48,17 +59,15 @@ import type {
 } from "./queue_messages.ts";
 import { type QueueReport, queueReport } from "./queue_reports.ts";
 import { type ChangeEndpoint, QUEUE_RPC, serveQueues } from "./queue_rpc.ts";
-import {
-  PARTITION_LIMIT,
-  purgeQueue,
-  type PurgeScope,
-  type SeekOptions,
-  seekQueue,
-} from "./queue_resets.ts";
+import { changeAll, purgeQueue, type SeekOptions, seekQueue } from "./queue_resets.ts";
 import { requireReports, type SeekChange } from "./queue_seek.ts";
-import { GROUP_SETTINGS, QueueSettings } from "./queue_settings.ts";
+import { GROUP_SETTINGS, QueueSettings, requireRetained } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
 import type { Acknowledgement } from "./queue_state.ts";
+import { redriveQueue } from "./queue_redrive.ts";
+import { jobVersionOf } from "./job_decisions.ts";
+import type { JobRequest } from "./queue_types.ts";
+import { DECISIONS_FORMAT } from "./queue_record.ts";
 
 /** Maximum length of a queue name, in characters. */
 export const QUEUE_NAME_CHARS_MAX = 255;
@@ -95,10 +104,18 @@ interface WithAuthorizer {
   readonly chooser?: string | null;
 }
 
-/** Identifies a queue. */
-export interface QueueName extends Owned {
+/** Identifies a queue. An operator's change checks `expected` (`common/expected.ts`). */
+export interface QueueName extends Owned, Expecting {
   readonly queue: string;
   readonly topic: string;
+}
+
+/** A report with the version of its object. */
+export type Versioned<Report> = Report & { readonly version: string };
+
+/** Options of {@link QueueApi.configure}. `expected` refers to the queue in `topic`. */
+interface ConfigureOptions extends Owned, WithAuthorizer, Expecting {
+  readonly topic?: string;
 }
 
 /** Identifies one partition of a queue. */
@@ -205,24 +222,31 @@ export interface QueueApi {
    */
   reset(target: QueuePartition, offset: number): Promise<number>;
   /** Redrives dead letters into this queue only. */
-  redriveMessages(name: QueueName, options?: RedriveOptions): Promise<RedriveResult>;
+  redriveMessages(
+    name: QueueName,
+    options?: RedriveOptions,
+  ): Promise<RedriveResult & { before: number }>;
   /** Redrives the dead letter at one offset of the queue's dead-letter topic. */
   redriveSingle(
     name: QueueName,
     options: { deadLetterOffset: number; mayAppend?: boolean },
   ): Promise<RedriveOutcome>;
   /**
-   * Discards the dead letter at one offset of that topic, or all if it is `null`. Returns their
-   * number.
+   * Discards the dead letter at one offset of that topic, or those before one, or all if `which` is
+   * `null`. Returns their number.
    */
-  discard(name: QueueName, deadLetterOffset: number | null): Promise<number>;
+  discard(name: QueueName, which: number | { before: number } | null): Promise<number>;
+  /**
+   * Accepts the queue's lost jobs, so that `check` no longer reports them. Returns their number.
+   */
+  acceptLoss(name: QueueName): Promise<number>;
   /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
   deadLetters(name: QueueName, options: { from: number }): Promise<PendingDeadLetters>;
   /**
-   * Drops all available and delayed messages, and returns their initial count. Acquired messages
-   * are not affected. With `before`, neither are other partitions and later offsets.
+   * Drops all available and delayed messages, and returns their number. Acquired messages
+   * are not affected. With `shown`, neither are other partitions and later offsets.
    */
-  purge(name: QueueName, shown?: PurgeScope): Promise<number>;
+  purge(name: QueueName, shown?: PartitionOffsets): Promise<number>;
   /**
    * Moves the queue to a new offset in one partition, or in all if `partition` is `null`. Messages
    * before that offset count as finished, the others are delivered as new, and all leases end.
@@ -235,12 +259,12 @@ export interface QueueApi {
    * Lists the first available, delayed and acquired messages of one partition, or of the first few
    * that have any.
    */
-  unfinished(name: QueueName, partition: number | null): Promise<PendingMessage[]>;
+  unfinished(name: QueueName, partition: number | null): Promise<Versioned<PendingMessage>[]>;
   /**
-   * Releases or rejects a pending message, regardless of its lease. Returns false if it is no
-   * longer pending.
+   * Releases or rejects a pending message regardless of its lease, or cancels one that has none.
+   * Returns false if it is no longer pending. `expected` refers to the message.
    */
-  decide(target: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean>;
+  decide(target: QueuePartition, offset: number, action: JobRequest): Promise<boolean>;
   /**
    * Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects
    * Kafka's defaults.
@@ -267,7 +291,7 @@ export interface QueueApi {
   configure(
     name: string,
     changes: Readonly<Record<string, string | null>>,
-    options?: Owned & WithAuthorizer,
+    options?: ConfigureOptions,
   ): Promise<void>;
   /**
    * Deletes the queue, but not the topic's messages. Normally, only an explicit {@link create} can
@@ -289,7 +313,7 @@ export interface QueueApi {
   /**
    * Collects the reports of these queues from their leaders. Queues that don't exist are omitted.
    */
-  reports(names: readonly QueueName[]): Promise<QueueReport[]>;
+  reports(names: readonly QueueName[]): Promise<Versioned<QueueReport>[]>;
 }
 
 /** Implements the queue operations for all client protocols, which call it through the broker. */
@@ -518,37 +542,57 @@ export class Queues implements QueueApi {
 
   async redriveMessages(
     name: QueueName,
-    { discardsDeleted = false, mayAppend = true } = {},
-  ): Promise<RedriveResult> {
-    const reports = requireReports(await this.#reportOf(name), null);
-    const results = await mapConcurrently(
-      reports.filter(({ deadLetters }) => deadLetters > 0),
-      ({ partition }) =>
+    options: RedriveOptions = {},
+  ): Promise<RedriveResult & { before: number }> {
+    const { discardsDeleted = false, mayAppend = true } = options;
+    const search = await this.#deadLetterSearchOf(name);
+    return await redriveQueue({
+      routes: this.#deps.routes,
+      search,
+      reports: async () => requireReports((await this.#reportsOf([search.queue]))[0]!, null),
+      redrive: (partition, bounds) =>
         this.#change({ ...name, partition }, this.#rpc.redriveMessages, [{
+          ...bounds,
           discardsDeleted,
           mayAppend,
         }]),
-      PARTITION_LIMIT,
-    );
-    const sum = (key: keyof RedriveResult) => results.reduce((total, some) => total + some[key], 0);
-    return { redriven: sum("redriven"), deleted: sum("deleted"), remaining: sum("remaining") };
+    }, options);
   }
 
-  async discard(name: QueueName, offset: number | null): Promise<number> {
-    if (offset === null) {
-      const reports = requireReports(await this.#reportOf(name), null).filter(({ deadLetters }) =>
-        deadLetters > 0
+  /** Changes each selected partition, and returns the sum of the results. */
+  async #sumOver(
+    name: QueueName,
+    isSelected: (report: PartitionQueueReport) => boolean,
+    change: (target: QueuePartition) => Promise<number>,
+  ): Promise<number> {
+    const reports = requireReports(await this.#reportOf(name), null).filter(isSelected);
+    const counts = await changeAll(reports, ({ partition }) => change({ ...name, partition }));
+    return counts.reduce((sum, count) => sum + count, 0);
+  }
+
+  acceptLoss(name: QueueName): Promise<number> {
+    requireFormat(this.#deps.metadata.state, {
+      name: "accepting a loss",
+      format: DECISIONS_FORMAT,
+    });
+    return this.#sumOver(
+      name,
+      ({ unacceptedLost = 0 }) => unacceptedLost > 0,
+      (target) => this.#change(target, this.#rpc.acceptLoss, []),
+    );
+  }
+
+  async discard(name: QueueName, offset: number | { before: number } | null): Promise<number> {
+    if (typeof offset !== "number") {
+      const { topic } = await this.#deadLetterSearchOf(name);
+      return await this.#sumOver(
+        name,
+        ({ deadLetters }) => deadLetters > 0,
+        (target) =>
+          offset === null
+            ? this.#change(target, this.#rpc.discard, [null])
+            : this.#change(target, this.#rpc.discardBefore, [{ topic, offset: offset.before }]),
       );
-      const counts = await mapConcurrently(
-        reports,
-        ({ partition }) => this.#change({ ...name, partition }, this.#rpc.discard, [null]),
-        PARTITION_LIMIT,
-      ).catch((error) => {
-        throw reports.length === 1
-          ? error
-          : new OutcomeUnknownError(`some dead letters may be discarded: ${error.message}`);
-      });
-      return counts.reduce((sum, count) => sum + count, 0);
     }
     const search = { ...await this.#deadLetterSearchOf(name), offset };
     const partition = await partitionOfDeadLetter(this.#deps.routes, search);
@@ -587,19 +631,19 @@ export class Queues implements QueueApi {
     return { queue, topic, quotaOwner: name.owner ?? "" };
   }
 
-  async purge(name: QueueName, shown?: PurgeScope): Promise<number> {
-    const { countPurged, purge } = this.#rpc;
-    return await purgeQueue(await this.#reportOf(name), shown, {
-      count: (partition, offset) => this.#change({ ...name, partition }, countPurged, [offset]),
-      purge: (partition, offset) => this.#change({ ...name, partition }, purge, [offset]),
-    });
+  async purge(name: QueueName, shown?: PartitionOffsets): Promise<number> {
+    return await purgeQueue(
+      await this.#reportOf(name),
+      shown,
+      (partition, ...args) => this.#change({ ...name, partition }, this.#rpc.purge, args),
+    );
   }
 
   async seek(name: QueueName, options: SeekOptions): Promise<SeekChange[]> {
     return await seekQueue(await this.#reportOf(name), options, {
       routes: this.#deps.routes,
       topic: name.topic,
-      reset: (partition, offset) => this.reset({ ...name, partition }, offset),
+      reset: (partition, ...args) => this.#change({ ...name, partition }, this.#rpc.reset, args),
     });
   }
 
@@ -607,17 +651,33 @@ export class Queues implements QueueApi {
     return (await this.#reportsOf([await this.#mustFind(name)]))[0]!;
   }
 
-  async unfinished(name: QueueName, partition: number | null): Promise<PendingMessage[]> {
-    const targets = (await this.#reportOf(name)).partitions
+  async unfinished(
+    name: QueueName,
+    partition: number | null,
+  ): Promise<Versioned<PendingMessage>[]> {
+    const { id, partitions } = await this.#reportOf(name);
+    const targets = partitions
       .filter((each) => each.partition === (partition ?? each.partition))
       .filter(({ delayed, acquired, available }) => available + delayed + acquired > 0)
       .slice(0, LISTED_PARTITIONS_MAX)
       .map(({ partition }) => this.#change({ ...name, partition }, this.#rpc.unfinished, []));
-    return (await Promise.all(targets)).flat();
+    return (await Promise.all(targets)).flat().map((job) => ({
+      ...job,
+      version: jobVersionOf(id, job),
+    }));
   }
 
-  decide(target: QueuePartition, offset: number, action: "release" | "reject"): Promise<boolean> {
-    return this.#change(target, this.#rpc.decide, [offset, action]);
+  async decide(target: QueuePartition, offset: number, action: JobRequest): Promise<boolean> {
+    const { expected } = target;
+    const queue = { ...target, ...sameIdentity(target) };
+    await this.#mustFind(queue);
+    if (action === "cancel" || action === "run") {
+      requireFormat(this.#deps.metadata.state, {
+        name: `the action ${action}`,
+        format: DECISIONS_FORMAT,
+      });
+    }
+    return await this.#change(queue, this.#rpc.decide, [offset, action, { expected }]);
   }
 
   async #change<Args, Result>(
@@ -627,6 +687,8 @@ export class Queues implements QueueApi {
   ): Promise<Result> {
     const { routes } = this.#deps;
     const { id } = this.#find(target) ?? await this.#mustFind(target);
+    // The leader changes only the queue with this id.
+    if (target.expected) requireExpected(sameIdentity(target), "the queue", () => `${id}`);
     const partition = partitionName(target.topic, target.partition);
     const change = { id, partition, quotaOwner: target.owner ?? "", args };
     const { result } = await routes.callLeader(
@@ -755,10 +817,13 @@ export class Queues implements QueueApi {
   async configure(
     name: string,
     changes: Readonly<Record<string, string | null>>,
-    { owner = "", chooser = owner || null }: Owned & WithAuthorizer = {},
+    { expected, owner = "", chooser = owner || null, topic = "" }: ConfigureOptions = {},
   ): Promise<void> {
     validateQueueName(name);
     const before = await this.explicitSettings(name);
+    const condition = conditionOn({ queue: name, topic, expected });
+    this.#deps.metadata.requireLocally(condition);
+    this.#requireRetainedBackoffs({ queue: name, topic }, changes);
     // Setting the same value again makes this user the one whose ACLs authorize it.
     const confirmed = (this.#deps.metadata.state.queues.settings.get(name)?.choices ?? [])
       .filter(({ setting, user }) => user !== chooser && Object.hasOwn(changes, setting))
@@ -775,7 +840,19 @@ export class Queues implements QueueApi {
       settings,
       chooser,
       confirmed,
-    });
+    }, { condition });
+  }
+
+  #requireRetainedBackoffs(
+    name: QueueName,
+    changes: Readonly<Record<string, string | null>>,
+  ): void {
+    const { queues, topics } = this.#deps.metadata.state;
+    const namesakes = queues.byId.values().filter((each) => each.name === name.queue);
+    const sources = [name, ...namesakes].flatMap(({ topic }) => topics.get(topic) ?? []);
+    for (const { name } of [GROUP_SETTINGS.backoffMs, GROUP_SETTINGS.backoffMsMax]) {
+      for (const topic of sources) requireRetained(topic, { name, ms: Number(changes[name] ?? 0) });
+    }
   }
 
   async delete(
@@ -787,8 +864,12 @@ export class Queues implements QueueApi {
   ): Promise<void> {
     const before = await this.explicitSettings(name.queue);
     const info = this.#find(name);
+    const condition = conditionOn(name);
+    this.#deps.metadata.requireLocally(condition);
     if (info !== undefined) {
-      await this.#deps.metadata.propose({ kind: "deleteQueue", id: info.id, mayRejoin });
+      await this.#deps.metadata.propose({ kind: "deleteQueue", id: info.id, mayRejoin }, {
+        condition,
+      });
     }
     const { byId } = this.#deps.metadata.state.queues;
     const isUnused = withSettings && !byId.values().some((other) => other.name === name.queue);
@@ -807,22 +888,24 @@ export class Queues implements QueueApi {
       .sort((a, b) => a.topic === b.topic ? compare(a.name, b.name) : compare(a.topic, b.topic));
   }
 
-  reports(names: readonly QueueName[]): Promise<QueueReport[]> {
+  reports(names: readonly QueueName[]): Promise<Versioned<QueueReport>[]> {
     return this.#reportsOf(names.flatMap((name) => this.#find(name) ?? []));
   }
 
-  async #reportsOf(queues: readonly QueueInfo[]): Promise<QueueReport[]> {
+  async #reportsOf(queues: readonly QueueInfo[]): Promise<Versioned<QueueReport>[]> {
     const { isLive, leader, metadata, routes } = this.#deps;
     const ids = queues.map(({ id }) => id);
+    const versions = queues.map((info) => queueVersionOf(metadata.state, info));
     const nodes = new Set(queues.flatMap(({ topic }) => this.#leadersOf(topic, null)));
     const responses = await Promise.all([...nodes].map((node) => {
       if (node === routes.nodeId) return leader.report(ids);
       return isLive(node) ? QUEUE_RPC.report.call(routes.peers, node, ids).catch(() => []) : [];
     }));
     const byId = Map.groupBy(responses.flat(), ({ id }) => id);
-    return queues.map((info) => {
+    return queues.map((info, index) => {
       const count = metadata.state.topics.get(info.topic)?.partitions.length ?? 0;
-      return queueReport(info, { reports: byId.get(info.id) ?? [], count });
+      const report = queueReport(info, { reports: byId.get(info.id) ?? [], count });
+      return { ...report, version: versions[index]! };
     });
   }
 
@@ -832,6 +915,7 @@ export class Queues implements QueueApi {
 
   async #mustFind(name: QueueName): Promise<QueueInfo> {
     await this.#deps.routes.refresh(`queue ${name.queue} not found in local metadata`);
+    this.#deps.metadata.requireLocally(conditionOn(name));
     const info = this.#find(name);
     if (info === undefined) throw unknownQueue(name);
     return info;
@@ -843,6 +927,10 @@ export function unknownQueue({ queue, topic }: QueueName): UnknownQueueError {
   return new UnknownQueueError(
     `queue ${queue} not found in topic ${topic}: list queues with walrus cli queues list`,
   );
+}
+
+function conditionOn({ expected, queue, topic }: QueueName): Condition {
+  return { object: { kind: "queue", name: queue, topic }, expected };
 }
 
 function isAborted({ aborted }: AbortSignal): boolean {

@@ -18,12 +18,19 @@ import {
   copyDelayMs,
   type DeadLetterSource,
   findDeadLetters,
-  type FoundDeadLetter,
+  type Redrivable,
 } from "./dead_letters.ts";
 import { type DeadLetterReads, withDeadLetterMemory } from "./dead_letter_reads.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
-import type { RedriveOutcome, RedriveResult } from "./queue_messages.ts";
+import type {
+  DeadLetterPosition,
+  LocatedDeadLetters,
+  PartitionRedrive,
+  RedriveOutcome,
+  RedriveResult,
+} from "./queue_messages.ts";
 import type { DeadLetterRange, QueueState } from "./queue_state.ts";
+import { bisect } from "../../../world/mod.ts";
 
 /**
  * Maximum number of dead letters per partition that can be redriven individually while an older one
@@ -46,9 +53,9 @@ export function pendingCountOf(ranges: readonly DeadLetterRange[]): number {
 /** From where some dead letters can be delivered. */
 interface Sources {
   /** Those whose original message was deleted. */
-  readonly gone: readonly FoundDeadLetter[];
+  readonly gone: readonly Redrivable[];
   /** Those of `gone` whose copies were appended to the source partition. */
-  readonly copies: readonly FoundDeadLetter[];
+  readonly copies: readonly Redrivable[];
   /** The offset of the first dead letter that wasn't examined, if there is one. */
   readonly end: number | undefined;
   /** Whether that one would exceed {@link REDRIVEN_MAX}. */
@@ -60,6 +67,8 @@ interface Progress {
   redriven: number;
   deleted: number;
   readonly discardsDeleted: boolean;
+  readonly before: DeadLetterPosition | undefined;
+  readonly located: LocatedDeadLetters | undefined;
   /**
    * For each topic with a dead letter that stays pending: the offset of the next read, or Infinity
    * at its end.
@@ -104,21 +113,37 @@ export class Redrive {
    *
    * @throws {RejectedError} if such a dead letter blocks the others, at {@link REDRIVEN_MAX}.
    */
-  async all({ discardsDeleted }: { discardsDeleted: boolean }): Promise<RedriveResult> {
+  async all(
+    { before, discardsDeleted = false, located }: PartitionRedrive,
+  ): Promise<RedriveResult> {
     const { stored } = this.#state;
-    const progress: Progress = { redriven: 0, deleted: 0, discardsDeleted, cursors: new Map() };
+    const progress: Progress = {
+      redriven: 0,
+      deleted: 0,
+      discardsDeleted,
+      before,
+      located,
+      cursors: new Map(),
+    };
+    const isWanted = ({ from, topic }: DeadLetterRange) =>
+      topic !== before?.topic || from < before.offset;
     try {
       await this.#repeat((reads) => {
-        const range = stored.deadLetterRanges.find(({ topic }) =>
-          progress.cursors.get(topic) !== Infinity
+        const range = stored.deadLetterRanges.find((each) =>
+          isWanted(each) && progress.cursors.get(each.topic) !== Infinity
         );
         return range !== undefined && this.#redriveBatch(reads, range, progress);
       });
     } catch (error) {
       if (progress.redriven + (discardsDeleted ? progress.deleted : 0) === 0) throw error;
     }
+    const spent = stored.deadLetterRanges.find((each) => !isWanted(each) && each.count === 0);
+    // Other partitions' dead letters may follow the last one of this partition.
+    if (spent) {
+      await this.#repeat((reads) => this.#skipRedriven(reads, spent.topic)).catch(() => {});
+    }
     const { cursors, deleted, redriven } = progress;
-    const pending = pendingCountOf(stored.deadLetterRanges);
+    const pending = pendingCountOf(stored.deadLetterRanges.filter(isWanted));
     // Each call would spend its time on the same dead letters.
     const stuck = stored.deadLetterRanges.find(({ topic }) =>
       (cursors.get(topic) ?? Infinity) < Infinity
@@ -152,7 +177,7 @@ export class Redrive {
    * @throws {RejectedError} if {@link REDRIVEN_MAX} dead letters were already redriven or discarded
    * ahead of the oldest pending one, and the call would add to them.
    */
-  async discard(only: { topic: string; offset: number } | null): Promise<number> {
+  async discard(only: DeadLetterPosition | null): Promise<number> {
     if (only === null) {
       const all = this.#state.stored.deadLetterRanges;
       for (const range of all) this.#replace(range, null);
@@ -166,12 +191,59 @@ export class Redrive {
   }
 
   /**
+   * Discards the dead letters before an offset, and all those in other topics. Returns their
+   * number.
+   */
+  async discardBefore({ offset, topic }: DeadLetterPosition): Promise<number> {
+    const { stored } = this.#state;
+    const find = () => stored.deadLetterRanges.find((each) => each.topic === topic);
+    let discarded = 0;
+    for (let range = find(); range !== undefined && range.from < offset; range = find()) {
+      const { count, from } = await this.#countPending({ ...range, from: offset });
+      const current = find();
+      const isLate = this.#partition.deps.clock.nowMs() >= this.#deadlineMs;
+      if (current === undefined || (current !== range && !isLate)) continue;
+      // Dead letters that arrived during the count are later ones.
+      const left = Math.min(current.count, count + Math.max(0, current.count - range.count));
+      discarded = current.count - left;
+      const later = {
+        ...current,
+        from: Math.max(current.from, current === range ? from : offset),
+        count: left,
+      };
+      this.#replace(current, count === 0 && current === range ? null : later);
+    }
+    const others = stored.deadLetterRanges.filter((each) => each.topic !== topic);
+    for (const range of others) this.#replace(range, null);
+    return discarded + pendingCountOf(others);
+  }
+
+  /**
    * Recounts the queue's pending (not yet redriven) dead letters in one dead-letter topic, after
-   * retention or a trim has deleted the start of that topic. Offsets that it can't read within the
-   * time limit count as pending. Returns false if it is still unknown whether any dead letter is
-   * left.
+   * retention or a trim has deleted the start of that topic. The deleted ones count as lost.
+   * Returns false if it is still unknown whether any dead letter is left.
    */
   async recount(range: DeadLetterRange): Promise<boolean> {
+    const { count, from, isCertain } = await this.#countPending(range);
+    if (!this.#state.stored.deadLetterRanges.includes(range)) return false;
+    this.#replace(
+      range,
+      count === 0 ? null : { ...range, from, count: Math.min(count, range.count) },
+    );
+    if (count < range.count) {
+      const { deps, name: partition } = this.#partition;
+      const fields = { queue: this.#source.queue.name, partition, count: range.count - count };
+      this.#state.stored.lost += fields.count;
+      deps.onLost(fields.count);
+      deps.logger.log("warn", "pending dead letters were deleted from their topic", fields);
+    }
+    return isCertain;
+  }
+
+  /** Offsets that it can't read within the time limit count as pending. */
+  async #countPending(
+    range: DeadLetterRange,
+  ): Promise<{ count: number; from: number; isCertain: boolean }> {
     const found = { count: 0, first: Infinity, end: range.from, next: Infinity };
     await this.#repeat(async (reads) => {
       const { deadLetters, end, next, stable } = await this.#readPending(reads, {
@@ -183,26 +255,9 @@ export class Redrive {
       Object.assign(found, { end, next });
       return end < stable;
     });
-    if (!this.#state.stored.deadLetterRanges.includes(range)) return false;
     const count = found.count + Math.max(0, found.next - found.end);
     const from = Math.min(found.first, found.end);
-    this.#replace(
-      range,
-      count === 0 ? null : { ...range, from, count: Math.min(count, range.count) },
-    );
-    if (count < range.count) {
-      const fields = {
-        queue: this.#source.queue.name,
-        partition: this.#partition.name,
-        count: range.count - count,
-      };
-      this.#partition.deps.logger.log(
-        "info",
-        "pending dead letters were deleted from their topic",
-        fields,
-      );
-    }
-    return count === 0 || found.count > 0;
+    return { count, from, isCertain: count === 0 || found.count > 0 };
   }
 
   #step<T>(step: (reads: DeadLetterReads) => Promise<T>): Promise<T> {
@@ -228,10 +283,16 @@ export class Redrive {
     const { stored } = this.#state;
     const all = stored.deadLetterRanges;
     const cursor = progress.cursors.get(range.topic);
-    const { end, deadLetters, next, stable } = await this.#readPending(reads, {
-      ...range,
-      from: Math.max(range.from, cursor ?? 0),
-    });
+    const { before, located } = range.topic === progress.before?.topic ? progress : {};
+    const bound = before?.offset ?? Infinity;
+    const from = Math.max(range.from, cursor ?? 0);
+    // A dead letter that stays pending needs the reads of its own partition.
+    const known = cursor === undefined ? located : undefined;
+    if (known !== undefined && from >= known.end && from > known.from) return false;
+    const read = await this.#readPending(reads, { ...range, from }, known);
+    const { next, stable } = read;
+    const end = Math.min(read.end, Math.max(from, bound));
+    const deadLetters = read.deadLetters.filter((each) => each.deadLetterOffset < end);
     const { first } = this.#partition.readableRange();
     const room = progress.discardsDeleted ? Infinity : REDRIVEN_MAX - range.redriven.length;
     const sources = await this.#prepare(reads, {
@@ -269,12 +330,13 @@ export class Redrive {
     // Dead letters may be duplicated or deleted, so `count` is unreliable. The redrive is complete
     // only when it has read to the end of the dead-letter topic.
     const isAtEnd = at >= next;
-    if (keptFrom !== null) progress.cursors.set(range.topic, isAtEnd ? Infinity : at);
-    else if (isAtEnd) progress.deleted += count;
+    if (keptFrom !== null) {
+      progress.cursors.set(range.topic, isAtEnd || at >= bound ? Infinity : at);
+    } else if (isAtEnd) progress.deleted += count;
     const isDone = isAtEnd && keptFrom === null;
     this.#replace(range, isDone ? null : { ...range, from: keptFrom ?? at, count, redriven });
     if (keptFrom !== null && (isBlocked || sources.isBlocked)) throw blockedError(keptFrom);
-    return isAtEnd || (at === (sources.end ?? end) && at < stable);
+    return isAtEnd || at >= bound || (at === (sources.end ?? end) && at < stable);
   }
 
   async #redriveOne(
@@ -347,7 +409,7 @@ export class Redrive {
    * Reads once from `range.from`. `end` is where to continue, `next` the high watermark, and
    * `stable` the LSO.
    */
-  async #readPending(reads: DeadLetterReads, range: DeadLetterRange) {
+  async #readPending(reads: DeadLetterReads, range: DeadLetterRange, located?: LocatedDeadLetters) {
     const { topic } = range;
     const empty = { logStartOffset: 0, highWatermark: 0, lastStableOffset: 0 };
     const offsets = await this.#partition.deps.broker().listOffsets(topic)
@@ -355,7 +417,9 @@ export class Redrive {
     const { highWatermark: next, lastStableOffset: stable, logStartOffset: first } = offsets;
     const offset = Math.max(range.from, first);
     if (offset >= stable) return { deadLetters: [], end: offset, next, stable };
-    const { end, deadLetters } = await findDeadLetters(reads, this.#source, { topic, offset });
+    const { end, deadLetters }: { end: number; deadLetters: readonly Redrivable[] } =
+      this.#lookUp(located, offset) ??
+        await findDeadLetters(reads, this.#source, { topic, offset });
     if (end === offset) {
       throw new UnavailableError(`dead-letter topic ${topic} is temporarily unreadable`);
     }
@@ -363,6 +427,33 @@ export class Redrive {
       isPending(range, deadLetterOffset)
     );
     return { deadLetters: pending, end, next, stable };
+  }
+
+  /**
+   * Returns located dead letters from `offset` on. They have no copies, so it stops at one whose
+   * message may be gone. Returns `null` if the dead-letter topic must be read.
+   */
+  #lookUp(
+    located: LocatedDeadLetters | undefined,
+    offset: number,
+  ): { end: number; deadLetters: Redrivable[] } | null {
+    if (located === undefined || offset < located.from || offset >= located.end) return null;
+    const { offsets } = located;
+    const { first } = this.#partition.readableRange();
+    const deadLetters: Redrivable[] = [];
+    let index = bisect(offsets.length, (at) => offsets[at]![0] < offset);
+    for (; index < offsets.length && offsets[index]![1] >= first && !this.#mayHaveGaps; index++) {
+      const [deadLetterOffset, original] = offsets[index]!;
+      deadLetters.push({ deadLetterOffset, offset: original, copy: null });
+    }
+    const end = offsets[index]?.[0] ?? located.end;
+    return end === offset ? null : { end, deadLetters };
+  }
+
+  /** Compaction may have removed any message, and only a read shows that. */
+  get #mayHaveGaps(): boolean {
+    const { deps, name } = this.#partition;
+    return (deps.routes.partitionNow(name)?.compaction.generation ?? 0) > 0;
   }
 
   /**
@@ -375,16 +466,15 @@ export class Redrive {
   async #prepare(
     reads: DeadLetterReads,
     { deadLetters, first, hasKept = false, room = Infinity }: {
-      deadLetters: readonly FoundDeadLetter[];
+      deadLetters: readonly Redrivable[];
       first: number;
       hasKept?: boolean;
       room?: number;
     },
   ): Promise<Sources | null> {
-    const { deps, name, topic } = this.#partition;
-    // Compaction may have removed any message, and only a read shows that.
-    const mayHaveGaps = (deps.routes.partitionNow(name)?.compaction.generation ?? 0) > 0;
-    const gone: FoundDeadLetter[] = [];
+    const { name, topic } = this.#partition;
+    const mayHaveGaps = this.#mayHaveGaps;
+    const gone: Redrivable[] = [];
     let end: number | undefined;
     for (const [index, deadLetter] of deadLetters.entries()) {
       const { deadLetterOffset, offset } = deadLetter;
@@ -410,7 +500,7 @@ export class Redrive {
    * Returns the dead letters whose copies were committed, or `null` if the caller's storage quota
    * is exhausted.
    */
-  async #appendCopies(deadLetters: readonly FoundDeadLetter[]): Promise<FoundDeadLetter[] | null> {
+  async #appendCopies(deadLetters: readonly Redrivable[]): Promise<Redrivable[] | null> {
     const { deps, topic } = this.#partition;
     // ⛔ Skip compacted topics, where the old value would overwrite a newer one.
     const deleted = deadLetters.filter(({ copy }) => copy && !isCompacted(topic));
@@ -429,7 +519,7 @@ export class Redrive {
     return deleted.filter((_, index) => isAppended[index]);
   }
 
-  #restore(deadLetter: FoundDeadLetter, { copies, gone }: Sources) {
+  #restore(deadLetter: Redrivable, { copies, gone }: Sources) {
     if (!gone.includes(deadLetter)) return this.#state.restore(deadLetter.offset);
     return copies.includes(deadLetter) ? "done" : "deleted";
   }

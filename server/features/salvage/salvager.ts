@@ -425,7 +425,7 @@ export class Salvager {
     const fields = { partition, segment, id: loss.id, lost: lossText(loss) };
     this.#deps.logger.log(
       "error",
-      "records have no intact copy; to give them up, run: walrus cli damage accept",
+      "records have no intact copy; to give them up, run: walrus cli damage accept --all",
       fields,
     );
   }

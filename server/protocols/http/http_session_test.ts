@@ -773,14 +773,14 @@ Deno.test("DELETE resolves the topic name against current metadata, not the node
   await memory.createTopic("logs", { partitions: 1, settings: {} });
   const ids: unknown[] = [];
   Object.assign(memory, {
-    deleteTopic: (_name: string, topicId: string | null) => {
-      ids.push(topicId);
+    deleteTopic: (_name: string, { expected }: { expected?: string[] }) => {
+      ids.push(expected);
       return Promise.resolve();
     },
   });
   await client.send("DELETE /v1/topics/logs HTTP/1.1\nHost: localhost\n\n");
   assert.match(await client.until(/\r\n\r\n$/), /^HTTP\/1\.1 204/);
-  assert.deepEqual(ids, [null]);
+  assert.deepEqual(ids, [undefined]);
   client.close();
   await client.ended;
 });

@@ -20,6 +20,7 @@ import {
   segmentBytesOf,
   type SegmentInfo,
   segmentOf,
+  TOMBSTONE_WAIT_MS_MAX,
   TOPIC_SETTINGS,
   type TopicInfo,
   totalSegmentsOf,
@@ -248,7 +249,10 @@ export function openAgeMsMax(
   const lagMsMax = valueOf(TOPIC_SETTINGS.compactionLagMsMax, topic.settings);
   const segmentMs = valueOf(TOPIC_SETTINGS.segmentMs, topic.settings);
   if (isMetadataLarge) return isCompacted(topic) ? lagMsMax : Infinity;
-  if (isCompacted(topic)) return Math.min(lagMsMax, segmentMs);
+  if (isCompacted(topic)) {
+    const isDefault = explicitValueOf(TOPIC_SETTINGS.segmentMs, topic.settings) === null;
+    return Math.min(lagMsMax, isDefault ? TOMBSTONE_WAIT_MS_MAX : segmentMs);
+  }
   if (hasBucket && isBackedUp(topic)) return segmentMs;
   return explicitValueOf(TOPIC_SETTINGS.segmentMs, topic.settings) ?? Infinity;
 }

@@ -792,11 +792,13 @@ function validateAppendSize({ bytes: { length } }: RecordBatch): void {
 }
 
 /**
- * After a failed sync, the records may still be present after a restart
- * (docs/internals/crash-recovery.md).
+ * After a failed sync, and after some writes to a full disk, the records may still be present after
+ * a restart (docs/internals/crash-recovery.md).
  */
 function asOutcome(error: unknown): unknown {
-  if (!(error instanceof StoreFailedError)) return error;
+  const isUnknown = error instanceof StoreFailedError ||
+    (error instanceof DiskFullError && error.mayBeStored);
+  if (!isUnknown) return error;
   return new OutcomeUnknownError(
     `the local disk failed, so the outcome is unknown: ${error.message}`,
   );

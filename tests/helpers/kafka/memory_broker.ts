@@ -363,9 +363,10 @@ export class MemoryBroker implements Partial<Broker> {
     name: string,
     settings: SettingChanges,
     { validateOnly = false } = {},
-  ): Promise<void> {
+  ): Promise<boolean> {
     await Promise.resolve();
     if (!validateOnly) this.#topics.get(name)!.settings = settings;
+    return !validateOnly;
   }
 
   async deleteTopic(name: string): Promise<void> {

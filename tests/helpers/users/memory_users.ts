@@ -11,10 +11,13 @@ import { LoginThrottle, Passwords, RejectedError } from "../../../server/common/
 import {
   type Change,
   type Command,
+  type Condition,
   endSession,
   hasLogins,
   MetadataState,
   publicAclsOf,
+  requireCondition,
+  TopicIds,
 } from "../../../server/metadata/mod.ts";
 import { UserAdmin } from "../../../server/broker/mod.ts";
 import { AccessControl } from "../../../server/auth/mod.ts";
@@ -31,12 +34,18 @@ export function memoryUsers(
   const metadata = {
     state,
     refresh: () => Promise.resolve(),
-    propose: (command: Command) => {
+    requireLocally: (condition: Condition, command: Command | null = null) =>
+      requireCondition(state, condition, { command, topicIds: new TopicIds(crypto.randomUUID()) }),
+    propose: async (
+      command: Command,
+      { condition }: { condition?: Condition | undefined } = {},
+    ) => {
+      await Promise.resolve(condition && metadata.requireLocally(condition, command));
       const changes: Change[] = [];
       if (isReplyLost) state.apply(command, changes);
       const outcome = state.apply(command, changes);
       for (const change of changes) control.usersChanged(change);
-      return outcome.ok ? Promise.resolve() : Promise.reject(new RejectedError(outcome.reason));
+      if (!outcome.ok) throw new RejectedError(outcome.reason);
     },
   };
   const users = new UserAdmin({ random, metadata });

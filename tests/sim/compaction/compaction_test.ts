@@ -336,3 +336,20 @@ Deno.test("A key index includes a key whose value is overwritten and compacted w
   assert.equal(DECODER.decode(row?.message.value ?? undefined), "2");
   finish();
 });
+
+Deno.test("One tombstone erases its key in a quiet topic, and one new value causes no rewrite", async () => {
+  const { clock, finish, read, write } = await setUp({
+    "cleanup.policy": "compact",
+    "segment.ms": "1000",
+  });
+  const others = Array.from({ length: 50 }, (_, at) => `k${at}=v`).join(" ");
+  await write(`a=1 b=1 ${others}`);
+  await clock.runFor(5000);
+  await write("a=2");
+  await clock.runFor(20_000);
+  assert.equal(await read(), `a=1 b=1 ${others} a=2`);
+  await write("b=");
+  await clock.runFor(20_000);
+  assert.equal(await read(), `${others} a=2 b=`);
+  finish();
+});

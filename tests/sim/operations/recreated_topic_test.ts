@@ -82,7 +82,10 @@ Deno.test("All nodes report the same topic id, and none confuses a recreated top
   }
   assert.equal((await late.fetch("t", 1, now)).values[0], "new-1");
   assert.equal((await late.fetch("t", 1, old)).status, "FENCED_LEADER_EPOCH");
-  await cluster.administer((broker) => broker.deleteTopic("t", old.topicId), "n3");
+  await assert.rejects(
+    cluster.administer((broker) => broker.deleteTopic("t", { expected: [old.topicId] }), "n3"),
+    /has changed/,
+  );
   const { topicId } = await epochAt("n1");
   assert.equal(topicId, now.topicId, "the topic with the old id is already deleted");
   cluster.finish();

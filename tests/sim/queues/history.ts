@@ -30,7 +30,10 @@ interface Job {
   isStored: boolean;
   /** A request that is sent after `sinceMs` must not acquire the message before `dueMs`. */
   readonly promises: { sinceMs: number; dueMs: number; why: string }[];
+  /** Also true if it may be cancelled. */
   mayBeAccepted: boolean;
+  /** Whether an operator may have ended a delay. */
+  mayRunEarly?: boolean;
   readonly deliveries: Delivery[];
 }
 
@@ -75,7 +78,8 @@ export class QueueHistory {
     const header = { sinceMs: 0, dueMs, why: "its header says later" };
     const known = job.promises.filter(({ sinceMs }) => !this.#mayBeUnknown(delivery, sinceMs));
     const broken = [header, ...known].find((promise) =>
-      askedMs > promise.sinceMs && gotMs < promise.dueMs
+      askedMs > promise.sinceMs && gotMs < promise.dueMs &&
+      (promise.dueMs === Infinity || !job.mayRunEarly)
     );
     if (broken === undefined) return;
     this.#onFailure(`job ${partition}:${offset} comes as attempt ${attempt}, but ${broken.why}`);
@@ -107,6 +111,15 @@ export class QueueHistory {
   wasAccepted(delivery: Delivery, sinceMs: number): void {
     this.accepted++;
     this.#job(delivery).promises.push({ sinceMs, dueMs: Infinity, why: "it was accepted" });
+  }
+
+  /** Records that an operator is about to cancel or run the job. */
+  deciding(place: { partition: number; offset: number }, action: "cancel" | "run"): void {
+    this.#job(place)[action === "cancel" ? "mayBeAccepted" : "mayRunEarly"] = true;
+  }
+
+  wasCancelled(place: { partition: number; offset: number }, sinceMs: number): void {
+    this.#job(place).promises.push({ sinceMs, dueMs: Infinity, why: "it was cancelled" });
   }
 
   /** Records a confirmed release of a message that has attempts left. */

@@ -1,7 +1,7 @@
 /**
  * The workload of the scenario `queues`. Workers accept, release, return and reject messages, renew
- * leases, hang, and acknowledge late, on random nodes. An operator redrives dead letters.
- * `history.ts` checks the results.
+ * leases, hang, and acknowledge late, on random nodes. An operator redrives dead letters, and
+ * cancels or runs jobs. `history.ts` checks the results.
  *
  * @module
  */
@@ -32,6 +32,8 @@ const IDLE = { queue: "idle", topic: "passing" };
 const PARTITIONS = 2;
 const WORKERS = 5;
 const ATTEMPTS = 3;
+/** The operator picks among this many recent jobs. */
+const DECIDED_AMONG = 10;
 const RESPONSE_MS_MAX = 2500;
 const PAUSE_MS = 100;
 /** The most clock skew that a leader adds to the delay of a release. */
@@ -55,6 +57,8 @@ export class QueueLoad {
   /** The wall-clock time at simulated time 0. The scenario injects no clock skew. */
   readonly #zeroMs: number;
   readonly #leaders: Map<string, number> = new Map();
+  /** The jobs on which the operator may decide: all delayed ones, and some others. */
+  readonly #candidates: { partition: number; offset: number }[] = [];
   readonly #running: Promise<void>[] = [];
   /** The index of the last command that the cluster has applied. */
   #index = 0;
@@ -111,6 +115,7 @@ export class QueueLoad {
       6 * PAUSE_MS,
       (random) => this.#call(random, ({ queues }) => queues.redriveMessages(WORK)),
     );
+    repeat("canceller", 4 * PAUSE_MS, (random) => this.#decide(random));
     repeat(
       "filler",
       6 * PAUSE_MS,
@@ -177,7 +182,7 @@ export class QueueLoad {
     const partition = random.below(PARTITIONS);
     const duesMs = Array.from(
       { length: 1 + random.below(4) },
-      () => random.chance(0.2) ? nowMs + random.between(0, 3000) : 0,
+      () => random.chance(0.3) ? nowMs + random.between(0, 3000) : 0,
     );
     const first = await this.#call(
       random,
@@ -185,8 +190,24 @@ export class QueueLoad {
         broker.openAppends().append(partitionName(WORK.topic, partition), this.#batchOf(duesMs)),
     );
     if (first !== null) {
-      duesMs.forEach((_, at) => this.history.stored({ partition, offset: first + at }));
+      for (const [at, dueMs] of duesMs.entries()) {
+        this.history.stored({ partition, offset: first + at });
+        if (dueMs > 0 || at === 1) this.#candidates.push({ partition, offset: first + at });
+      }
     }
+  }
+
+  async #decide(random: SeededRandom): Promise<void> {
+    if (this.#isCalm || this.#candidates.length === 0) return;
+    const job = random.pick(this.#candidates.slice(-DECIDED_AMONG));
+    const action = random.chance(0.7) ? "cancel" : "run";
+    this.history.deciding(job, action);
+    const isDone = await this.#call(
+      random,
+      ({ queues }) => queues.decide({ ...WORK, partition: job.partition }, job.offset, action),
+    );
+    this.#deps.transcript.add("operator", `${action} ${job.partition}:${job.offset} → ${isDone}`);
+    if (isDone && action === "cancel") this.history.wasCancelled(job, this.#deps.clock.nowMs());
   }
 
   async #work(name: string, random: SeededRandom): Promise<void> {

@@ -33,6 +33,7 @@ import {
   type MetadataState,
   openSegmentOf,
   type PartitionInfo,
+  recordsPassword,
   type SegmentInfo,
   WRITABLE_SEGMENT_NUMBER_MAX,
 } from "../../../metadata/mod.ts";
@@ -178,7 +179,10 @@ async function planListed(
   };
 }
 
-/** ⛔ A restore point from before the first login must not open the cluster again. */
+/**
+ * ⛔ A restore point from before the first login must not open the cluster again, and neither must
+ * one of a release that didn't record its password.
+ */
 async function loginsOf(
   backup: Backup,
   { listed, state }: { listed: ListedRestorePoint; state: MetadataState },
@@ -193,7 +197,10 @@ async function loginsOf(
       if (!(error instanceof CorruptRestorePointError)) throw error;
     }
   }
-  return { mayHaveHadUsers: states.some(hasLogins), hadPassword: states.some(hasClusterPassword) };
+  const hadPassword = states.some(hasClusterPassword);
+  const mayHaveHadUsers = states.some(hasLogins);
+  const isUnknown = !hadPassword && !mayHaveHadUsers && !states.some(recordsPassword);
+  return { hadPassword, mayHaveHadUsers, isUnknown };
 }
 
 /** Returns the approximate payload bytes of a partition. */

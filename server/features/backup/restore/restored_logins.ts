@@ -15,13 +15,16 @@ export interface EarlierLogins {
   /** Whether it may have had users or external logins, even if the restored metadata has none. */
   readonly mayHaveHadUsers: boolean;
   readonly hadPassword: boolean;
+  /** Whether the backup shows no login, but its release didn't record a cluster password. */
+  readonly isUnknown?: boolean;
 }
 
 /** Whether the restored cluster needs {@link LOCK_USER}. The old nodes' issuers don't count. */
 export function needsLock(
   { logins, state: { users } }: { logins: EarlierLogins; state: MetadataState },
 ): boolean {
-  return logins.mayHaveHadUsers && !hasLogins({ nodes: new Map(), users });
+  return (logins.mayHaveHadUsers || logins.isUnknown === true) &&
+    !hasLogins({ nodes: new Map(), users });
 }
 
 /** Adds {@link LOCK_USER}. */

@@ -192,6 +192,13 @@ export class OffsetWriter {
     );
   }
 
+  /** Returns the group's records that the log has accepted and the table lacks, in log order. */
+  inFlightOf(groupId: string): OffsetCommit[] {
+    return this.#unapplied.flatMap(({ records }) =>
+      records.flatMap((each) => each.kind === "offset" && each.groupId === groupId ? [each] : [])
+    );
+  }
+
   /** Appends commits atomically. */
   appendCommits(
     commits: readonly OffsetCommit[],

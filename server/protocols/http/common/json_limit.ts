@@ -14,10 +14,10 @@ import { endOfString } from "../../../../world/mod.ts";
 /** Maximum number of values in a produce request. Each message has two, or three with a key. */
 const MESSAGES_VALUES_MAX = 200_000;
 /**
- * Maximum number of values in a request that lists partitions. It allows three for each of 10,000
+ * Maximum number of values in a request that lists partitions. It allows four for each of 10,000
  * partitions.
  */
-const OFFSETS_VALUES_MAX = 40_000;
+const OFFSETS_VALUES_MAX = 41_000;
 /** Maximum number of values in any other request. */
 const VALUES_MAX = 10_000;
 
@@ -40,7 +40,7 @@ export async function rejectionOfJson(request: HonoRequest): Promise<HttpError |
   if (!hasJsonBody(request)) return null;
   const valuesMax = /\/(messages|transactions)$/.test(request.path)
     ? MESSAGES_VALUES_MAX
-    : /\/(heartbeat|offsets|trim)$/.test(request.path)
+    : /\/(heartbeat|offsets|purge|reset|seek|trim)$/.test(request.path)
     ? OFFSETS_VALUES_MAX
     : VALUES_MAX;
   if (!hasMoreValues(await request.raw.text(), valuesMax)) return null;

@@ -37,6 +37,7 @@ export function httpCodeOf(code: ErrorCode): HttpErrorCode {
 /** The status of each error code. 503 and 504 are transient. */
 export const STATUSES: Readonly<Record<HttpErrorCode, number>> = {
   conflict: 409,
+  changed: 412,
   internal: 500,
   corrupt: 500,
   unknownTopic: 404,

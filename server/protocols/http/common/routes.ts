@@ -20,7 +20,6 @@ import { decodeName, freeNameOf, NameEncoding } from "./path_names.ts";
 import { HttpError, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";
 import { BYTES_TYPE, JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 import { UNSTABLE } from "./schemas.ts";
-import { changedError, IF_MATCH } from "./versions.ts";
 import { hasJsonBody } from "./json_limit.ts";
 
 /** The context of a handler. */
@@ -68,21 +67,11 @@ interface RouteSpec {
   readonly params?: z.ZodObject;
   readonly query?: z.ZodObject;
   readonly headers?: z.ZodObject;
-  /** Makes the route conditional (versions.ts). */
-  readonly target?: RouteTarget;
   /** A required JSON body. Use `body` for other media types. */
   readonly json?: z.ZodType;
   readonly body?: NonNullable<NonNullable<RouteConfig["request"]>["body"]>;
   /** The successful response. Other fields are those of an OpenAPI response. */
   readonly response: { status: 200 | 201 | 202 | 204; description: string };
-}
-
-/** The object that a route changes. */
-export interface RouteTarget {
-  /** Names it in an error, such as `the queue`. */
-  readonly name: string;
-  /** Returns its current version, or `null` if it doesn't exist. It gets the path's parameters. */
-  versionOf(broker: Broker, params: unknown): Promise<string | null>;
 }
 
 type InputOf<Spec extends RouteSpec> = {
@@ -110,7 +99,6 @@ export function route<Spec extends RouteSpec>(
   const {
     id,
     summary,
-    target,
     description,
     isUnstable,
     json,
@@ -140,11 +128,7 @@ export function route<Spec extends RouteSpec>(
     if (jsonSchema) {
       call.json = await readJson(context, { jsonSchema, isOnlyJson, isRequired: !!json });
     }
-    const seen = (call.headers as { "if-match"?: string } | undefined)?.["if-match"];
-    if (target && seen !== undefined) {
-      const current = await target.versionOf(call.broker, call.params);
-      if (current === null || (seen !== "*" && seen !== current)) throw changedError(target.name);
-    } else if (isUnconditional && context.req.header("if-match") !== undefined) {
+    if (isUnconditional && context.req.header("if-match") !== undefined) {
       throw invalidRequest("this route can't check If-Match: send the request without it");
     }
     const result = await handle(call as RouteCall as RouteCall & InputOf<Spec>);
@@ -177,8 +161,7 @@ interface InputSchemas {
 }
 
 /** Adds `encoding` to a route with a free name, unless the route decodes that name by itself. */
-function inputSchemasOf({ headers: own, params, query, target }: RouteSpec): InputSchemas {
-  const headers = target ? (own ?? z.object()).extend(IF_MATCH) : own;
+function inputSchemasOf({ headers, params, query }: RouteSpec): InputSchemas {
   const freeName = freeNameOf(params);
   if (freeName === undefined || query?.shape.encoding) return { params, query, headers };
   const encoding = NameEncoding.describe(`Encoding of \`${freeName}\` in the path`);

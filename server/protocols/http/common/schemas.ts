@@ -173,3 +173,10 @@ export const zonedTime: z.ZodString = z.string().max(80).refine(
   (text) => !Number.isNaN(parseIsoTime(text, "none")),
   "expected a time such as 2026-12-20T22:50:00Z",
 ).openapi({ format: "date-time" });
+
+/** The target of a move in one partition, as a dry run has shown it. */
+export const PreviewedOffset = PartitionOffset.extend({
+  from: count.nullable().optional().describe(
+    "The dry run's `from`. If the move would now skip earlier messages too, the response is 412",
+  ),
+}).openapi("PreviewedOffset");

@@ -48,15 +48,21 @@ export async function unfinishedWarnings(
     return { readers, isComplete: reports.length === total };
   };
 
+  const withDeadLetters: string[] = [];
   const queues = async (): Promise<Readers> => {
     const all = (await broker.queues.list()).filter((each) => each.topic === topic);
     const names = all.slice(0, CHECKED_MAX).map(({ name }) => ({ queue: name, topic }));
-    const readers = (await broker.queues.reports(names)).map(({ partitions, queue }) => {
+    const reports = await broker.queues.reports(names);
+    withDeadLetters.push(
+      ...reports.filter((each) => each.deadLetters > 0).map(({ queue }) => queue),
+    );
+    const readers = reports.map(({ partitions, queue }) => {
       const rows = byPartition(partitions);
       const counts = deleted.map((range) => {
         const row = rows.get(range.partition);
         if (row === undefined) return countFrom(range, 0);
-        const pending = row.available + row.acquired + row.delayed + row.deadLettersPending;
+        const pending = row.available + row.acquired + row.delayed + row.deadLettersPending +
+          (row.behindTransaction ?? 0);
         return Math.min(pending, countFrom(range, row.start));
       });
       return { name: queue, counts };
@@ -98,6 +104,13 @@ export async function unfinishedWarnings(
     warn("queue", queues()),
     warn("queue", deadLetters(), "dead letter"),
   ])).flat();
+  if (!deletesTopic && withDeadLetters.length > 0) {
+    const names = withDeadLetters.slice(0, NAMED_MAX).map(printableText).join(", ");
+    warnings.push(
+      `A dead letter of ${names} whose message is deleted can be redriven only if it has a copy, ` +
+        "and the topic isn't compacted.",
+    );
+  }
   // Only a wildcard matches the empty name. The warning doesn't reveal whether other groups exist.
   if (!access.may("describe", "group", "")) {
     warnings.push("Only the groups and queues that you may describe were checked.");

@@ -7,7 +7,7 @@
 
 import { z } from "@hono/zod-openapi";
 import { untilAborted } from "../../../../world/mod.ts";
-import { READ_BYTES_MAX, UnavailableError } from "../../../common/mod.ts";
+import { explicitValueOf, READ_BYTES_MAX, UnavailableError } from "../../../common/mod.ts";
 import {
   batchesIn,
   BatchReader,
@@ -16,11 +16,16 @@ import {
   type CommittedBatches,
   committedBatchesOf,
 } from "../../../records/mod.ts";
-import { isCompacted, partitionName } from "../../../metadata/mod.ts";
+import { isCompacted, partitionName, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
 import { longPoll, type OrderedAppends } from "../../../partitions/mod.ts";
 import { DELIVER_AFTER } from "../../../features/queues/mod.ts";
-import { checkBatchSize, validateHeaders, writablePartition } from "../../../broker/mod.ts";
+import {
+  type Broker,
+  checkBatchSize,
+  validateHeaders,
+  writablePartition,
+} from "../../../broker/mod.ts";
 import type { HttpDeps } from "../common/http_deps.ts";
 import { invalidRequest, Problem, problemOf } from "../common/problems.ts";
 import { BINARY_CONTENT, jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";
@@ -58,6 +63,8 @@ export const BATCH_ROUTES: readonly Route[] = [
         topicId: z.string(),
         hasConnectionQuota: z.boolean().describe("Whether the user's connections are limited"),
         isCompacted: z.boolean(),
+        batchBytesMax: count.nullable().describe("The topic's `max.message.bytes`"),
+        retentionMs: count.nullable().describe("The longest delay that a job may have"),
         earlierCounts: z.array(count).describe(
           "If the topic is compacted, the partition counts that it has had before",
         ),
@@ -76,6 +83,8 @@ export const BATCH_ROUTES: readonly Route[] = [
     const hasConnectionQuota = session.client.budgets.hasConnectionQuota(access.user);
     const layout = {
       isCompacted: isCompacted({ settings }),
+      batchBytesMax: explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings),
+      retentionMs: broker.partitions.retentionMsOf(topic),
       earlierCounts: isCompacted({ settings }) ? [...earlierCounts] : [],
       partitionCount: leaders.length,
       leaders,
@@ -217,11 +226,11 @@ async function append(
   batch: Uint8Array,
   { appends, call, partition }: { appends: OrderedAppends; call: RouteCall; partition: string },
 ): Promise<number> {
-  const { deps, session: { client: { clock } } } = call;
+  const { broker, deps, session: { client: { clock } } } = call;
   const header = checkProducedBatch(checkBatchSize(batch, deps), deps.crc32c);
   if (header.codec === "none" && mayHaveText(batch, DELIVER_AFTER)) {
     await deps.decompression.next();
-    checkHeaders(batch, { ...deps, dateMs: clock.wallMs() });
+    checkHeaders(batch, { ...deps, broker, dateMs: clock.wallMs(), partition });
   }
   return await appends.append(partition, batch);
 }
@@ -236,13 +245,15 @@ function mayHaveText(batch: Uint8Array, text: string): boolean {
 /** @throws {HttpError} if a queue control header is invalid. */
 function checkHeaders(
   batch: Uint8Array,
-  { dateMs, decompression }: Pick<HttpDeps, "decompression"> & { dateMs: number },
+  { broker, dateMs, decompression, partition }:
+    & Pick<HttpDeps, "decompression">
+    & { broker: Broker; dateMs: number; partition: string },
 ): void {
   const reader = new BatchReader(batch);
   const startMs = decompression.nowMs();
   try {
     for (let index = 0; reader.next(); index++) {
-      validateHeaders(reader.message(index).headers, { dateMs, index });
+      validateHeaders(reader.message(index).headers, { broker, dateMs, index, partition });
     }
   } finally {
     decompression.spendSince(startMs, batch.length);

@@ -9,6 +9,7 @@ import type { ConsoleFiles } from "../../../common/mod.ts";
 import { HttpError } from "../common/problems.ts";
 import { type App, newApp } from "../common/routes.ts";
 import type { RequestHead } from "../common/exchange.ts";
+import { tagsIn } from "../common/versions.ts";
 
 const TYPES: Readonly<Record<string, string>> = {
   css: "text/css; charset=utf-8",
@@ -105,7 +106,9 @@ function responseWith(
     "referrer-policy": "no-referrer",
     "vary": "accept-encoding",
   });
-  if (request.headers.get("if-none-match") === etag) {
+  // A proxy that compresses weakens the tag.
+  const known = tagsIn(request.headers.get("if-none-match")?.replaceAll("W/", "") ?? "");
+  if (known.includes(tagsIn(etag)[0]!)) {
     return new Response(null, { status: 304, headers });
   }
   const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");

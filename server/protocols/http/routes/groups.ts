@@ -18,7 +18,7 @@ import {
   trendsOf,
 } from "../../../reports/mod.ts";
 import { timeText } from "../common/message_json.ts";
-import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
+import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { timeMsOf } from "../common/message_json.ts";
 import {
   count,
@@ -27,13 +27,13 @@ import {
   page,
   PageQuery,
   PARTITION_MAX,
-  PartitionOffset,
+  PreviewedOffset,
   time,
   TopicName,
   Trend,
   zonedTime,
 } from "../common/schemas.ts";
-import { Version, versionOf } from "../common/versions.ts";
+import { conditionOf, IfMatch, Version } from "../common/versions.ts";
 
 /** Time that the trends in a list cover, in milliseconds. */
 const LISTED_TREND_MS = 600_000;
@@ -148,7 +148,7 @@ export const GroupReset = z.union([
       "A positive number counts from the next message, past transaction markers. " +
       "Of several partitions, only those with a committed offset move",
   ),
-  only({ topic: TopicName, dryRun: reset.dryRun, offsets: offsetList(PartitionOffset) })
+  only({ topic: TopicName, dryRun: reset.dryRun, offsets: offsetList(PreviewedOffset) })
     .describe("Reset to these offsets, such as those of a dry run"),
 ]).openapi("GroupReset");
 export type GroupReset = z.input<typeof GroupReset>;
@@ -167,14 +167,6 @@ export type GroupChanges = z.infer<typeof GroupChanges>;
 export const GroupName: z.ZodString = z.string().min(1).max(1000).openapi({ example: "billing" });
 /** The group's path parameter. */
 export const GroupPath = z.object({ group: GroupName });
-
-const GROUP: RouteTarget = {
-  name: "the group",
-  async versionOf(broker, { group }: { group: string }) {
-    const [report] = await broker.groupReports(group);
-    return report === undefined ? null : groupVersionOf(report);
-  },
-};
 
 /** The group routes. */
 export const GROUP_ROUTES: readonly Route[] = [
@@ -245,35 +237,30 @@ export const GROUP_ROUTES: readonly Route[] = [
     id: "deleteGroup",
     summary: "Delete an empty group",
     params: GroupPath,
-    target: GROUP,
+    headers: IfMatch,
     response: noContent("The group and its offsets were deleted"),
-  }, async ({ broker, params: { group } }) => {
-    if ((await broker.groupReports(group)).length === 0) throw notFound(group);
-    await broker.deleteGroup(group);
+  }, async ({ broker, headers, params: { group } }) => {
+    const condition = conditionOf(headers);
+    if (!condition.expected && (await broker.groupReports(group)).length === 0) {
+      throw notFound(group);
+    }
+    await broker.deleteGroup(group, condition);
   }),
 
   route("POST /v1/groups/{group}/reset", {
     id: "resetOffsets",
     summary: "Reset the offsets of an empty group",
     params: GroupPath,
-    target: GROUP,
+    headers: IfMatch,
     json: GroupReset,
     response: jsonOf(GroupChanges, "The old and new offsets"),
-  }, async ({ broker, json, params }) => {
+  }, async ({ broker, headers, json, params }) => {
     const { dryRun: isDryRun, topic } = json;
     const partition = "offsets" in json ? null : json.partition ?? null;
-    const target = { topic, partition, to: targetOf(json), isDryRun };
+    const target = { topic, partition, to: targetOf(json), isDryRun, ...conditionOf(headers) };
     return { changes: [...await broker.resetGroup(params.group, target)] };
   }),
 ];
-
-/** A group's version changes with its committed offsets. */
-function groupVersionOf({ positions }: GroupReport): string {
-  const committed = positions.filter(({ committedOffset }) => committedOffset !== null);
-  return versionOf(
-    committed.map((each) => `${each.topic}/${each.partition}:${each.committedOffset}`).sort(),
-  );
-}
 
 function notFound(group: string): GroupError {
   return new GroupError("unknownGroup", `group ${group} not found`);
@@ -333,7 +320,7 @@ function detailsOf(report: InspectedGroup): GroupDetails {
       return { topic, partition, committedOffset, endOffset, lag, lagMs, member, committedTime };
     }),
     lagMs: lagMsOf(report.positions),
-    version: groupVersionOf(report),
+    version: report.version!,
     causes: lagCausesOf(report),
     rebalances: report.rebalances.map(({ atMs, ...event }) => ({
       time: timeText(atMs)!,

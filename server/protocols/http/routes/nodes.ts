@@ -5,11 +5,11 @@
  */
 
 import { z } from "@hono/zod-openapi";
-import type { Broker } from "../../../broker/mod.ts";
 import {
   backupLine,
   type ClusterOverview,
   type NodeStatus,
+  offsetHolders,
   OLD_TRANSACTION_MS,
   problemsOf,
   RESTORED_NOTE,
@@ -308,7 +308,7 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
   problems.push(
     ...withRunbook(
       "runbooks/consumers.md#long-running-transaction",
-      await oldTransactions(broker, statuses),
+      await oldTransactions(call, statuses),
     ),
   );
   if (overview.isRestored) problems.push(RESTORED_NOTE);
@@ -347,20 +347,23 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
 }
 
 /**
- * Reports long-running transactions. The coordinator may be unavailable, so it is queried only if
- * there are any.
+ * Reports long-running transactions. Only the coordinator knows those that hold nothing but
+ * offsets. It may be unavailable, so this waits long for it only if a partition is blocked.
  */
 async function oldTransactions(
-  broker: Broker,
+  { broker, session: { client: { clock } } }: RouteCall,
   statuses: readonly NodeStatus[],
 ): Promise<ClusterProblem[]> {
   const old = statuses.flatMap((each) => each.openTransactions)
     .find(({ openMs }) => openMs >= OLD_TRANSACTION_MS);
-  if (old === undefined) return [];
+  if (old === undefined && (await offsetHolders(broker.transactionAdmin, clock)).size === 0) {
+    return [];
+  }
   return await broker.openTransactions().then(transactionProblems, (error) => [{
     severity: "warning",
-    text:
-      `consumers of ${old.partition} are blocked by a transaction of producer ${old.producerId}`,
+    text: old === undefined
+      ? "a transaction holds a group's offsets"
+      : `consumers of ${old.partition} are blocked by a transaction of producer ${old.producerId}`,
     advice: `Failed to get details from the transaction coordinator (${problemOf(error).detail})`,
   }]);
 }

@@ -9,8 +9,8 @@ import { z } from "@hono/zod-openapi";
 import type { SeekTarget } from "../../../features/queues/mod.ts";
 import { timeText } from "../common/message_json.ts";
 import { HttpError } from "../common/problems.ts";
-import { changedError } from "../common/versions.ts";
-import { DeadLetterLimit, QUEUE, QueueParams, requireDeadLetterLimit } from "./queues.ts";
+import { conditionOf, IfMatch } from "../common/versions.ts";
+import { deadLettersBefore, QueueParams } from "./queues.ts";
 import { contentOf, jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { timeMsOf } from "../common/message_json.ts";
 import {
@@ -19,7 +19,7 @@ import {
   offsetList,
   only,
   PARTITION_MAX,
-  PartitionOffset,
+  PreviewedOffset,
   time,
   Trend,
   zonedTime,
@@ -27,25 +27,18 @@ import {
 
 /** The result of a purge. */
 export const QueuePurge = z.object({
-  purged: count.describe("Number of jobs that were available or delayed when the purge started"),
+  purged: count.describe("Number of available and delayed jobs that were dropped"),
 }).openapi("QueuePurge");
 export type QueuePurge = z.infer<typeof QueuePurge>;
 
 const QueuePurgeEnds = only({
-  offsets: offsetList(PartitionOffset).optional()
+  offsets: offsetList(PreviewedOffset).optional()
     .describe("Purge only the jobs before these offsets, such as each partition's `endOffset`"),
-  limit: count.optional().describe(
-    "With `offsets`: if there are more such jobs, purge none and return 409",
-  ),
-}).refine(({ limit, offsets }) => limit === undefined || offsets, "limit needs offsets").openapi(
-  "QueuePurgeEnds",
-);
+}).openapi("QueuePurgeEnds");
 
-const SeekOffset = PartitionOffset.extend({
-  from: count.optional().describe(
-    "The dry run's `from`. If the seek would now skip more, or replay instead of skip, it returns 412",
-  ),
-}).openapi("SeekOffset");
+/** The number of lost jobs that were accepted. */
+export const QueueLoss = z.object({ accepted: count }).openapi("QueueLoss");
+export type QueueLoss = z.infer<typeof QueueLoss>;
 
 /** The number of discarded dead letters. */
 export const QueueDiscard = z.object({ discarded: count }).openapi("QueueDiscard");
@@ -64,7 +57,13 @@ export const QueueSeek = z.union([
     time: zonedTime,
   }).describe("Seek to the first message at or after this time"),
   only({ ...seekOptions, to: z.enum(["earliest", "latest"]) }),
-  only({ dryRun: seekOptions.dryRun, offsets: offsetList(SeekOffset) })
+  only({
+    dryRun: seekOptions.dryRun,
+    offsets: offsetList(PreviewedOffset),
+    replay: z.boolean().optional().describe(
+      "With false, only skip: jobs at and after these offsets keep their state",
+    ),
+  })
     .describe("Seek to these offsets, such as those of a dry run"),
 ]).openapi("QueueSeek");
 export type QueueSeek = z.infer<typeof QueueSeek>;
@@ -101,6 +100,9 @@ export const DeadLetterPage = z.object({
   earlierTopics: z.array(z.string()).optional().describe(
     "Former dead-letter topics with pending dead letters. Those can only be redriven or discarded all at once",
   ),
+  endOffset: count.describe(
+    "The end of the dead-letter topic. Later dead letters are at or after it",
+  ),
   next: count.nullable().describe(
     "`after` for the next page, even if this page is empty; null on the last page",
   ),
@@ -134,12 +136,17 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     summary: "Purge all available and delayed jobs",
     description: "Acquired jobs, dead letters and the topic are not affected.",
     params: QueueParams,
-    target: QUEUE,
+    headers: IfMatch,
     body: contentOf(QueuePurgeEnds),
     response: jsonOf(QueuePurge, "The purge is durable"),
-  }, async ({ broker, json, params }) => {
-    const { limit, offsets } = (json ?? {}) as z.output<typeof QueuePurgeEnds>;
-    return { purged: await broker.queues.purge(params, offsets && { limit, offsets }) };
+  }, async ({ broker, headers, json, params }) => {
+    const { offsets } = (json ?? {}) as z.output<typeof QueuePurgeEnds>;
+    return {
+      purged: await broker.queues.purge(
+        { ...params, ...conditionOf(headers) },
+        offsets && { offsets },
+      ),
+    };
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/seek", {
@@ -148,23 +155,28 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     description:
       "Earlier messages count as acknowledged, and later ones become new jobs. All leases are revoked.",
     params: QueueParams,
-    target: QUEUE,
+    headers: IfMatch,
     json: QueueSeek,
     response: jsonOf(QueueChanges, "The old and new offsets"),
-  }, async ({ broker, json, params }) => {
+  }, async ({ broker, headers, json, params }) => {
     const { dryRun: isDryRun = false } = json;
-    const partition = "offsets" in json ? null : json.partition ?? null;
-    const target = { to: targetOf(json), partition, isDryRun };
-    if ("offsets" in json) {
-      const current = await broker.queues.seek(params, { ...target, isDryRun: true });
-      const isAsShown = ({ from, to }: QueueChanges["changes"][number], index: number) => {
-        const shown = json.offsets[index]!.from ?? from;
-        return from >= Math.min(shown, to) && (from <= to || shown > to);
-      };
-      if (!current.every(isAsShown)) throw changedError("the queue's position");
-    }
-    return { changes: await broker.queues.seek(params, target) };
+    const scope = "offsets" in json
+      ? { partition: null, replays: json.replay }
+      : { partition: json.partition ?? null };
+    const target = { to: targetOf(json), isDryRun, ...scope };
+    return { changes: await broker.queues.seek({ ...params, ...conditionOf(headers) }, target) };
   }),
+
+  route("POST /v1/topics/{topic}/queues/{queue}/accept-loss", {
+    id: "acceptQueueLoss",
+    summary: "Accept the loss of jobs",
+    description: "`check` reports a queue's lost jobs until they are accepted.",
+    params: QueueParams,
+    headers: IfMatch,
+    response: jsonOf(QueueLoss, "`check` no longer reports them"),
+  }, async ({ broker, headers, params }) => (
+    { accepted: await broker.queues.acceptLoss({ ...params, ...conditionOf(headers) }) }
+  )),
 
   route("GET /v1/topics/{topic}/queues/{queue}/dead-letters", {
     id: "listDeadLetters",
@@ -189,10 +201,12 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     id: "redriveDeadLetter",
     summary: "Redrive one dead letter",
     params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
-    target: QUEUE,
+    headers: IfMatch,
     response: noContent("The job is available again"),
-  }, async ({ broker, params: { offset: deadLetterOffset, ...name } }) => {
-    const outcome = await broker.queues.redriveSingle(name, { deadLetterOffset });
+  }, async ({ broker, headers, params: { offset: deadLetterOffset, ...name } }) => {
+    const outcome = await broker.queues.redriveSingle({ ...name, ...conditionOf(headers) }, {
+      deadLetterOffset,
+    });
     if (outcome === "done") return;
     if (outcome === "deleted") {
       const detail =
@@ -207,10 +221,10 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     id: "discardDeadLetter",
     summary: "Discard one dead letter",
     params: QueueParams.extend({ offset: offset.describe("Its `deadLetterOffset`") }),
-    target: QUEUE,
+    headers: IfMatch,
     response: jsonOf(QueueDiscard, "The queue no longer lists it"),
-  }, async ({ broker, params: { offset, ...name } }) => {
-    if (await broker.queues.discard(name, offset) === 0) {
+  }, async ({ broker, headers, params: { offset, ...name } }) => {
+    if (await broker.queues.discard({ ...name, ...conditionOf(headers) }, offset) === 0) {
       throw unknownDeadLetter(name.queue, offset);
     }
     return { discarded: 1 };
@@ -221,12 +235,14 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     summary: "Discard all dead letters",
     description: "They stay in the dead-letter topic, but can't be redriven.",
     params: QueueParams,
-    target: QUEUE,
-    query: DeadLetterLimit,
+    headers: IfMatch,
+    query: z.object({ before: deadLettersBefore }),
     response: jsonOf(QueueDiscard, "The queue no longer lists them"),
-  }, async ({ broker, params, query }) => {
-    await requireDeadLetterLimit(broker, params, query);
-    return { discarded: await broker.queues.discard(params, null) };
+  }, async ({ broker, headers, params, query: { before } }) => {
+    const name = { ...params, ...conditionOf(headers) };
+    return {
+      discarded: await broker.queues.discard(name, before === undefined ? null : { before }),
+    };
   }),
 ];
 

@@ -20,17 +20,17 @@ import {
   QUEUE_NAME_CHARS_MAX,
   type QueueName,
   type QueueNumbers,
-  type QueuePartition,
   type QueueReport,
   type Taken,
   unknownQueue,
+  type Versioned,
 } from "../../../features/queues/mod.ts";
 import { Message, timeText } from "../common/message_json.ts";
 import { MessageWriter, objectWithList } from "../common/message_writer.ts";
 import { JSON_TYPE } from "../common/request_body.ts";
 import { PAGE_BYTES_MAX } from "./messages.ts";
 import { HttpError, invalidRequest, problemOf } from "../common/problems.ts";
-import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
+import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import {
   count,
   integer,
@@ -45,13 +45,13 @@ import {
   UNSTABLE,
 } from "../common/schemas.ts";
 import { Setting, SettingChanges, settingsJson } from "../common/settings.ts";
-import { Version, versionOf } from "../common/versions.ts";
+import { conditionOf, IfMatch, Version } from "../common/versions.ts";
+import { REASON_CHARS_MAX, shortReason } from "../../../../wire/failure_reason.ts";
 
 /** Maximum number of messages per request. */
 const JOBS_MAX = 1000;
 /** Maximum long-poll time, in milliseconds. It is below the usual proxy timeout. */
 const WAIT_MS_MAX = 50_000;
-const REASON_CHARS_MAX = 200;
 const RECEIPT = /^(\d{1,5})\.(\d{1,15})\.(\w{16})$/;
 const LEASE_LOST =
   "the lease has expired, and the job was redelivered, acknowledged, dead-lettered or requeued";
@@ -100,7 +100,13 @@ const numbers = {
   retriedTotal: count.describe("Total number of failed delivery attempts that were retried"),
   deadTotal: count.describe("Total number of messages that failed permanently"),
   lostTotal: count.describe(
-    "Messages that were deleted, or lost in a restore, before they were acknowledged",
+    "Jobs and pending dead letters that were deleted, or lost in a restore",
+  ),
+  unacceptedLost: count.describe(
+    "The part of `lostTotal` that `check` reports until it is accepted",
+  ),
+  behindTransaction: count.describe(
+    "Offsets that an open transaction hides: its own, and all later ones. `available` excludes them",
   ),
   oldestTime: time.nullable().describe("Timestamp of the first available message"),
   isFull: z.boolean().describe(
@@ -144,7 +150,12 @@ export const RedriveResult = z.object({
   deleted: count.describe(
     "Dead letters that can't be delivered, because their messages are gone and no copy can be appended",
   ),
-  remaining: count.describe("Dead letters that did not fit. Retry when the queue has capacity"),
+  remaining: count.describe(
+    "Dead letters that are left. Repeat the request while it makes progress, and then when the queue has capacity",
+  ),
+  before: count.describe(
+    "Pass it when you repeat the request, to spare jobs that have failed again",
+  ),
 }).openapi("RedriveResult");
 export type RedriveResult = z.infer<typeof RedriveResult>;
 
@@ -176,49 +187,13 @@ export const QueueParams = z.object({
 const receipts = listOf(z.string().regex(RECEIPT, "expected a receipt returned by `acquire`"))
   .refine(({ length }) => length <= JOBS_MAX, `expected at most ${JOBS_MAX} receipts`);
 const reason = z.string().optional()
-  .describe(`Stored in the dead letter, truncated to ${REASON_CHARS_MAX} characters`);
+  .describe(`Stored in the dead letter, cut in the middle to ${REASON_CHARS_MAX} characters`);
 const JOB_RESULTS = jsonOf(JobResults, "The durable result for each receipt");
 
-/** A queue's version changes with its settings, and when it is created again. */
-export const QUEUE: RouteTarget = {
-  name: "the queue",
-  async versionOf({ queues }, { queue, topic }: QueueName) {
-    const [info] = await queues.list({ queue, topic });
-    return info === undefined ? null : queueVersionOf(queues, { id: info.id, queue, topic });
-  },
-};
-
-/** A job's version changes with its state, and with its queue's version. */
-const JOB: RouteTarget = {
-  name: "the job or its queue",
-  async versionOf(
-    broker,
-    { offset, partition, queue, topic }: QueuePartition & { offset: number },
-  ) {
-    const jobs = await pendingJobs(broker, { queue, topic }, partition);
-    return jobs.find((job) => job.offset === offset)?.version ?? null;
-  },
-};
-
-/** Refuses a request that would drop more dead letters than its sender has seen. */
-export const DeadLetterLimit = z.object({
-  limit: integer(0, Number.MAX_SAFE_INTEGER).optional()
-    .describe("If the queue has more dead letters, change nothing and return 409"),
-});
-
-/** Applies {@link DeadLetterLimit}. @throws {HttpError} */
-export async function requireDeadLetterLimit(
-  { queues }: Broker,
-  name: QueueName,
-  { limit }: z.output<typeof DeadLetterLimit>,
-): Promise<void> {
-  const [report] = limit === undefined ? [] : await queues.reports([name]);
-  if (report === undefined || report.deadLetters <= limit!) return;
-  const detail =
-    `nothing was discarded, because there are now ${report.deadLetters} dead letters: ` +
-    "look at the new ones";
-  throw new HttpError(409, "conflict", detail);
-}
+/** Selects the dead letters of a redrive or a discard. */
+export const deadLettersBefore = integer(0, Number.MAX_SAFE_INTEGER).optional().describe(
+  "Only those before this offset of the dead-letter topic, such as a list's `endOffset`",
+);
 
 /** The queue routes. */
 export const QUEUE_ROUTES: readonly Route[] = [
@@ -237,7 +212,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
     const { items, paging } = pageOf(all, ({ queue, topic }) => `${topic} ${queue}`, query);
     return {
       ...paging,
-      queues: (await queues.reports(items)).map((report) => queueOf(queues, report)),
+      queues: (await queues.reports(items)).map(queueOf),
     };
   }),
 
@@ -254,8 +229,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
     description: "Settings are shared by all queues with the same name, across topics. " +
       "With `If-None-Match: *`, the queue must be new, and inherits no settings of deleted queues.",
     params: QueueParams,
-    target: QUEUE,
-    headers: z.object({ "if-none-match": z.literal("*").optional() }),
+    headers: IfMatch.extend({ "if-none-match": z.literal("*").optional() }),
     json: only({ settings: SettingChanges }),
     response: jsonOf(QueueDetails, "The queue"),
   }, async ({ access, broker, headers, json, params: name }) => {
@@ -265,10 +239,11 @@ export const QUEUE_ROUTES: readonly Route[] = [
     access.must("read", "topic", name.topic);
     await broker.logStartOffset(name.topic);
     if (headers["if-none-match"]) changes = { ...await resetsForNew(broker, name), ...changes };
-    if (Object.keys(changes).length > 0) await broker.queues.configure(name.queue, changes);
-    if (!("if-match" in headers && headers["if-match"])) {
-      await broker.queues.create(name, HTTP_QUEUE);
+    const { expected } = conditionOf(headers);
+    if (Object.keys(changes).length > 0 || expected) {
+      await broker.queues.configure(name.queue, changes, { expected, topic: name.topic });
     }
+    if (expected === undefined) await broker.queues.create(name, HTTP_QUEUE);
     return await detailsOf(broker, name);
   }),
 
@@ -278,12 +253,10 @@ export const QUEUE_ROUTES: readonly Route[] = [
     description:
       "The topic keeps its messages. Workers get `unknownQueue` until PUT creates the queue again.",
     params: QueueParams,
-    target: QUEUE,
-    query: DeadLetterLimit,
+    headers: IfMatch,
     response: noContent("The queue was deleted"),
-  }, async ({ broker, params, query }) => {
-    await requireDeadLetterLimit(broker, params, query);
-    await broker.queues.delete(params, { withSettings: true });
+  }, async ({ broker, headers, params }) => {
+    await broker.queues.delete({ ...params, ...conditionOf(headers) }, { withSettings: true });
   }),
 
   route("POST /v1/topics/{topic}/queues/{queue}/acquire", {
@@ -402,15 +375,19 @@ export const QUEUE_ROUTES: readonly Route[] = [
         "Makes their messages available again, in this queue only. A deleted message is appended again, " +
         "unless the topic is compacted. A dead letter that can't be delivered stays pending.",
       params: QueueParams,
-      target: QUEUE,
+      headers: IfMatch,
       query: z.object({
         discardDeleted: z.enum(["true", "false"]).optional()
           .describe("Discard the dead letters that can't be delivered"),
+        before: deadLettersBefore,
       }),
       response: jsonOf(RedriveResult, "The result of the redrive"),
     },
-    ({ broker, params, query }) =>
-      broker.queues.redriveMessages(params, { discardsDeleted: query.discardDeleted === "true" }),
+    ({ broker, headers, params, query }) =>
+      broker.queues.redriveMessages({ ...params, ...conditionOf(headers) }, {
+        before: query.before,
+        discardsDeleted: query.discardDeleted === "true",
+      }),
   ),
 
   route("GET /v1/topics/{topic}/queues/{queue}/jobs", {
@@ -429,41 +406,35 @@ export const QUEUE_ROUTES: readonly Route[] = [
 
   route("POST /v1/topics/{topic}/queues/{queue}/jobs/{partition}/{offset}/{action}", {
     id: "actOnJob",
-    summary: "Release or reject a pending job",
+    summary: "Cancel, run, release or reject a pending job",
     description:
-      "Requires no receipt. `release` makes the job available immediately. `reject` dead-letters it.",
+      "Requires no receipt. `cancel` drops a job that no worker holds. `run` ends its delay. `release` also revokes its lease. `reject` dead-letters it.",
     params: QueueParams.extend({
       partition: integer(0, PARTITION_MAX),
       offset: integer(0, Number.MAX_SAFE_INTEGER),
-      action: z.enum(["release", "reject"]),
+      action: z.enum(["cancel", "run", "release", "reject"]),
     }),
-    target: JOB,
+    headers: IfMatch,
     response: noContent("The change is durable"),
-  }, async ({ broker, params: { action, offset, ...target } }) => {
-    if (await broker.queues.decide(target, offset, action)) return;
+  }, async ({ broker, headers, params: { action, offset, ...target } }) => {
+    if (await broker.queues.decide({ ...target, ...conditionOf(headers) }, offset, action)) return;
     const text =
-      `message ${offset} of ${target.topic}/${target.partition} is not among the listed pending jobs of queue ${target.queue}`;
+      `message ${offset} of ${target.topic}/${target.partition} is not pending in queue ${target.queue}: it is done, cancelled or dead-lettered, or doesn't exist`;
     throw new HttpError(409, "leaseLost", text);
   }),
 ];
-
-function queueVersionOf(queues: Broker["queues"], name: QueueName & { id: number }): string {
-  return versionOf(name.id, Object.entries(queues.settings(name, HTTP_QUEUE).overrides).sort());
-}
 
 async function pendingJobs(
   broker: Broker,
   name: QueueName,
   partition: number | null,
 ): Promise<PendingMessage[]> {
-  const queue = await QUEUE.versionOf(broker, name);
   return (await broker.queues.unfinished(name, partition)).map((
     { dueMs, timestampMs, ...job },
   ) => ({
     ...job,
     dueTime: timeText(dueMs ?? -1),
     timestamp: timeText(timestampMs),
-    version: versionOf(queue, job.state, job.attempts, job.worker),
   }));
 }
 
@@ -512,7 +483,7 @@ async function acknowledge(
   },
 ): Promise<JobResults> {
   const results: JobResults["results"] = receipts.map((receipt) => ({ receipt, code: "done" }));
-  const cause = reason?.slice(0, REASON_CHARS_MAX).toWellFormed();
+  const cause = shortReason(reason);
   const all = receipts.map((receipt, index) => {
     const [, partition, offset, holder] = RECEIPT.exec(receipt)!;
     const first = Number(offset);
@@ -552,21 +523,17 @@ function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
     retriedTotal: report.retriedTotal,
     deadTotal: report.deadTotal,
     lostTotal: report.lostTotal,
+    unacceptedLost: report.unacceptedLost ?? 0,
+    behindTransaction: report.behindTransaction ?? 0,
     isFull: report.isFull,
     problem: report.problem,
     oldestTime: timeText(report.oldestMs ?? -1),
   };
 }
 
-function queueOf(queues: Broker["queues"], report: QueueReport): Queue {
-  const { queue: name, topic, unavailable: unavailablePartitions } = report;
-  return {
-    topic,
-    name,
-    ...numbersOf(report),
-    unavailablePartitions,
-    version: queueVersionOf(queues, report),
-  };
+function queueOf(report: Versioned<QueueReport>): Queue {
+  const { queue: name, topic, unavailable: unavailablePartitions, version } = report;
+  return { topic, name, ...numbersOf(report), unavailablePartitions, version };
 }
 
 async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDetails> {
@@ -574,7 +541,7 @@ async function detailsOf({ queues }: Broker, name: QueueName): Promise<QueueDeta
   const [report] = await queues.reports([name]);
   if (report === undefined) throw unknownQueue(name);
   return {
-    ...queueOf(queues, report),
+    ...queueOf(report),
     workers: [...report.workers],
     partitions: report.partitions.map((each) => (
       {

@@ -8,6 +8,7 @@ import { z } from "@hono/zod-openapi";
 import { REPLICATION_FACTOR_MAX, UnknownTopicError } from "../../../common/mod.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { count, only, TopicPath } from "../common/schemas.ts";
+import { conditionOf, IfMatch } from "../common/versions.ts";
 
 /** A topic's replication factor and the progress of its latest reassignment. */
 export const Replication = z.object({
@@ -41,11 +42,17 @@ export const REPLICATION_ROUTES: readonly Route[] = [
     };
   }),
 
-  route("PUT /v1/topics/{topic}/replication", {
-    id: "setReplication",
-    summary: "Change the replication factor",
-    params: TopicPath,
-    json: ReplicationChange,
-    response: noContent("Replicas are placed automatically and copied in the background"),
-  }, ({ broker, json, params }) => broker.reassign(params.topic, { ...json, assignments: null })),
+  route(
+    "PUT /v1/topics/{topic}/replication",
+    {
+      id: "setReplication",
+      summary: "Change the replication factor",
+      params: TopicPath,
+      headers: IfMatch,
+      json: ReplicationChange,
+      response: noContent("Replicas are placed automatically and copied in the background"),
+    },
+    ({ broker, headers, json, params }) =>
+      broker.reassign(params.topic, { ...json, ...conditionOf(headers), assignments: null }),
+  ),
 ];

@@ -12,11 +12,13 @@ import {
   parseSettings,
   type PartitionRow,
   REPLICATION_FACTOR_MAX,
+  requireExpected,
+  sameIdentity,
   UnknownTopicError,
 } from "../../../common/mod.ts";
 import { isCompacted, retentionIn, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { invalidRequest } from "../common/problems.ts";
-import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
+import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import {
   changeOf,
   count,
@@ -32,6 +34,7 @@ import {
 import { Setting, SettingChanges, settingsJson } from "../common/settings.ts";
 import { requireTopic } from "../common/topic_lookup.ts";
 import { unfinishedWarnings } from "../common/unfinished.ts";
+import { conditionOf, IfMatch, Version } from "../common/versions.ts";
 
 /** A topic's retention limits. null means unlimited. */
 export const Retention = z.object({
@@ -45,6 +48,7 @@ export type Retention = z.infer<typeof Retention>;
 export const Topic = z.object({
   name: z.string(),
   id: z.string().describe("The topic id. It changes if the topic is deleted and recreated"),
+  version: Version,
   partitionCount: count,
   leaders: z.array(count).describe("The nodes that lead its partitions"),
   mirror: z.string().optional().describe(
@@ -169,11 +173,6 @@ const ChangeQuery = z.object({
   ),
 });
 
-/** Query parameters of a topic deletion. */
-const TopicIdQuery = z.object({
-  id: z.string().max(36).optional().describe("Delete only the topic with this id"),
-});
-
 /** Query parameters of a message deletion. */
 const DeletionQuery = z.object({
   partition: integer(0, PARTITION_MAX).optional().describe(
@@ -181,13 +180,6 @@ const DeletionQuery = z.object({
   ),
   before: integer(0, Number.MAX_SAFE_INTEGER).describe("Offset of the first message to keep"),
 });
-
-/** A topic's version is its id. */
-export const TOPIC: RouteTarget = {
-  name: "the topic",
-  versionOf: async (broker, { topic }: { topic: string }) =>
-    (await broker.describeTopic(topic))?.topicId ?? null,
-};
 
 /** The topic routes. */
 export const TOPIC_ROUTES: readonly Route[] = [
@@ -230,20 +222,26 @@ export const TOPIC_ROUTES: readonly Route[] = [
     id: "alterTopic",
     summary: "Update a topic",
     params: TopicPath,
-    target: TOPIC,
+    headers: IfMatch,
     query: ChangeQuery,
     json: TopicChange,
     response: jsonOf(
       z.union([TopicDetails, TopicChangePreview]),
       "The topic, or the result of a dry run",
     ),
-  }, async ({ access, broker, json, params: { topic }, query, session }) => {
+  }, async ({ access, broker, headers, json, params: { topic }, query, session }) => {
     const { partitions, settings } = json;
     const changes = parseSettings(TOPIC_SETTINGS, Object.entries(settings ?? {}));
+    const condition = conditionOf(headers);
     const current = await requireTopic(broker, topic);
     const newCount = current.partitions.length === partitions ? undefined : partitions;
     // Adding partitions is irreversible, so do it last, after every other step has succeeded.
-    if (newCount !== undefined) await broker.addPartitions(topic, newCount, { validateOnly: true });
+    if (newCount !== undefined) {
+      await broker.addPartitions(topic, newCount, { ...condition, validateOnly: true });
+    } else if (condition.expected && (settings === undefined || query.dryRun === "true")) {
+      const { version } = await detailsOf(broker, topic); // Nothing will be changed.
+      requireExpected(condition, "the topic", () => version);
+    }
     if (query.dryRun === "true") {
       const deleted = await broker.previewSettings(topic, changes);
       const preview = previewOf(deleted, newCount);
@@ -252,10 +250,12 @@ export const TOPIC_ROUTES: readonly Route[] = [
       );
       return preview;
     }
-    if (settings !== undefined) {
-      await broker.changeSettings(topic, changes, { client: session.stream.remoteAddress });
+    const client = session.stream.remoteAddress;
+    const isChanged = settings !== undefined &&
+      await broker.changeSettings(topic, changes, { ...condition, client });
+    if (newCount !== undefined) {
+      await broker.addPartitions(topic, newCount, isChanged ? sameIdentity(condition) : condition);
     }
-    if (newCount !== undefined) await broker.addPartitions(topic, newCount);
     return await detailsOf(broker, topic);
   }),
 
@@ -263,26 +263,23 @@ export const TOPIC_ROUTES: readonly Route[] = [
     id: "deleteTopic",
     summary: "Delete a topic",
     params: TopicPath,
-    target: TOPIC,
-    query: TopicIdQuery,
+    headers: IfMatch,
     response: noContent("The topic and its messages were deleted"),
-  }, async ({ broker, params, query }) => {
-    const { name } = await requireTopic(broker, params.topic);
-    // ⛔ Don't default to the locally known id. It may be stale, and belong to an earlier topic of
-    // the same name.
-    await broker.deleteTopic(name, query.id ?? null);
+  }, async ({ broker, headers, params: { topic } }) => {
+    if (headers["if-match"] === undefined) await requireTopic(broker, topic);
+    await broker.deleteTopic(topic, conditionOf(headers));
   }),
 
   route("DELETE /v1/topics/{topic}/messages", {
     id: "deleteMessages",
     summary: "Delete messages before an offset",
     params: TopicPath,
-    target: TOPIC,
+    headers: IfMatch,
     query: DeletionQuery,
     response: jsonOf(TopicDetails, "The topic after the deletion"),
-  }, async ({ broker, params: { topic }, query }) => {
+  }, async ({ broker, headers, params: { topic }, query }) => {
     const partition = await broker.partitions.onlyOf(partitionIn(topic, query.partition));
-    await broker.deleteRecords(partition, query.before);
+    await broker.deleteRecords(partition, query.before, conditionOf(headers));
     return await detailsOf(broker, topic);
   }),
 ];
@@ -325,6 +322,7 @@ function topicOf(selected: SelectedTopic): Topic {
   return {
     name,
     id: topicId,
+    version: selected.version,
     partitionCount: partitions.length,
     mirror: selected.description.mirror,
     replicationFactor,

@@ -7,7 +7,7 @@
 import { createHash } from "node:crypto";
 import { z } from "@hono/zod-openapi";
 import { TooLargeError } from "../../../../storage/mod.ts";
-import type { TransactionsReport } from "../../../common/mod.ts";
+import { ChangedError, type Expecting, type TransactionsReport } from "../../../common/mod.ts";
 import { BatchWriter } from "../../../records/mod.ts";
 import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
 import {
@@ -25,7 +25,7 @@ import { messageOf, type NewMessage } from "../common/message_json.ts";
 import { HttpError } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { count, listOf, only, PARTITION_MAX, TopicName } from "../common/schemas.ts";
-import { changedError, IF_MATCH, Version } from "../common/versions.ts";
+import { conditionOf, IfMatch, Version } from "../common/versions.ts";
 import { CommittingMember, memberOf } from "./members.ts";
 import { mapMessages, MessageInput } from "../common/json_values.ts";
 
@@ -88,7 +88,8 @@ export const Transaction = z.object({
     lastStableOffset: count.describe("`read_committed` consumers are blocked at this offset"),
     messageCount: count.describe("Number of messages from that offset on, from all producers"),
     groups: z.array(z.string()).nullable()
-      .describe("Groups that have not passed the last stable offset; null if unknown"),
+      .describe("Groups that wait at the last stable offset; null if unknown"),
+    queues: z.array(z.string()).describe("Queues that can't deliver the messages"),
   })).describe("Partitions in which it is the oldest open transaction"),
 }).openapi("Transaction");
 export type Transaction = z.infer<typeof Transaction>;
@@ -145,10 +146,10 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
     }),
     // The coordinator checks the version, because a producer can begin its next transaction at
     // once.
-    headers: z.object(IF_MATCH),
+    headers: IfMatch,
     response: noContent("The transaction was aborted"),
-  }, async ({ broker, headers: { "if-match": seen }, params: { producerId } }) => {
-    const row = mustFind(await broker.openTransactions(), { producerId, seen });
+  }, async ({ broker, headers, params: { producerId } }) => {
+    const row = mustFind(await broker.openTransactions(), { producerId, ...conditionOf(headers) });
     if (row.transactionalId === null) {
       for (const name of row.partitions) {
         const open = (await broker.transactionAdmin.producers(name))
@@ -164,15 +165,15 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
   }),
 ];
 
-/** Returns the producer's transaction with the version `seen`, or else its oldest open one. */
+/** Returns the producer's transaction with an expected version, or else its oldest open one. */
 function mustFind(
   report: TransactionsReport,
-  { producerId, seen }: { producerId: string; seen: string | undefined },
+  { expected = ["*"], producerId }: Expecting & { producerId: string },
 ): TransactionsReport[number] {
   const rows = report.filter((each) => each.producerId === producerId);
-  const row = rows.find(({ version }) => version === (seen ?? version));
+  const row = rows.find(({ version }) => expected.includes(version) || expected.includes("*"));
   if (row !== undefined) return row;
-  if (rows.length > 0) throw changedError("the producer's transaction");
+  if (rows.length > 0) throw new ChangedError("the producer's transaction");
   throw new HttpError(404, "unknownTransaction", `producer ${producerId} has no open transaction`);
 }
 
@@ -253,8 +254,8 @@ async function batchesOf(
   for (const [index, { topic, ...json }] of messages.entries()) {
     if (deps.clock.scheduler.isTimeUp) await deps.clock.scheduler.next("request");
     const { headers, key, partition, timestampMs = nowMs, value } = messageOf(json);
-    validateHeaders(headers, { dateMs: nowMs, index });
     const name = await partitionFor(deps, topic, { key, partition });
+    validateHeaders(headers, { broker: deps.broker, dateMs: nowMs, index, partition: name });
     const batch = batchOf(name, index);
     batch.writer.add({ offset: batch.count++, timestampMs, key, value, headers });
     routed.push({ key, value, partition: name, isPinned: partition !== undefined });

@@ -7,10 +7,12 @@
 import { z } from "@hono/zod-openapi";
 import type { Broker } from "../../../broker/mod.ts";
 import {
+  type Expecting,
   forEachConcurrently,
   mapConcurrently,
   OffsetOutOfRangeError,
-  TopicRecreatedError,
+  requireExpected,
+  sameIdentity,
 } from "../../../common/mod.ts";
 import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
 import { jsonOf, type Route, route } from "../common/routes.ts";
@@ -25,8 +27,8 @@ import {
   TopicPath,
   zonedTime,
 } from "../common/schemas.ts";
-import { TOPIC } from "./topics.ts";
 import { unfinishedWarnings } from "../common/unfinished.ts";
+import { conditionOf, IfMatch } from "../common/versions.ts";
 
 const PARTITION_LIMIT = { concurrency: 64 };
 
@@ -34,7 +36,6 @@ const scope = {
   partition: count.max(PARTITION_MAX).optional().describe(
     "Default: all. Required with `offset` if the topic has more than one partition",
   ),
-  topicId: z.string().max(36).optional().describe("Expected topic id. A mismatch returns 410"),
   dryRun: z.boolean().default(false).describe("Return the changes without applying them"),
 };
 
@@ -51,7 +52,6 @@ const TopicTrim = z.union([
       .describe("In a dry run, also warn of what a deletion of the topic would lose"),
   }).describe("Delete all messages"),
   only({
-    topicId: scope.topicId,
     dryRun: scope.dryRun,
     offsets: listOf(PartitionOffset),
   }).describe("Delete the messages before these offsets, such as those of a dry run"),
@@ -75,21 +75,23 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
   description: "Offsets, settings, groups and queues remain. If the request fails, some " +
     "partitions may already be trimmed.",
   params: TopicPath,
-  target: TOPIC,
+  headers: IfMatch,
   json: TopicTrim,
   response: jsonOf(TrimChanges, "The old and new log start offsets"),
-}, async ({ access, broker, json, params: { topic }, session }) => {
+}, async ({ access, broker, headers, json, params: { topic }, session }) => {
+  const condition = conditionOf(headers);
   access.must("delete", "topic", topic);
   // Look up all offsets first, so that an unavailable partition fails the request before it deletes
   // anything.
   const ranges = await mapConcurrently(
     [...await byPartition(broker, topic, json)],
-    ([name, trim]) => rangeOf(broker, name, trim),
+    ([name, trim]) => rangeOf(broker, name, { ...trim, ...condition }),
     PARTITION_LIMIT,
   );
   await forEachConcurrently(
     json.dryRun ? [] : ranges.filter(({ from, to }) => to > from),
-    ({ name, to, topicId }) => broker.deleteRecords(name, to, topicId),
+    ({ name, to, topicId }) =>
+      broker.deleteRecords(name, to, { expected: condition.expected ?? [topicId] }),
     PARTITION_LIMIT,
   );
   const changes = ranges.map(({ from, name, to }) => (
@@ -126,11 +128,12 @@ async function byPartition(
 }
 
 /** Returns the offsets to delete from one partition. */
-async function rangeOf(broker: Broker, name: string, trim: PartitionTrim) {
+async function rangeOf(broker: Broker, name: string, trim: PartitionTrim & Expecting) {
   // ⛔ Read the end before the time lookup. Otherwise a message that arrives in between would be
   // deleted.
   const { logStartOffset: first, highWatermark: next, topicId } = await broker.listOffsets(name);
-  if (topicId !== (trim.topicId ?? topicId)) throw new TopicRecreatedError(name);
+  // The offsets must be those of the topic that is trimmed.
+  requireExpected(sameIdentity(trim), "the topic", () => topicId);
   let to = next;
   if ("time" in trim) {
     const offsetAt = async (timeMs: number) =>

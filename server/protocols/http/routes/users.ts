@@ -13,9 +13,9 @@ import {
 } from "../../../common/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { HttpError } from "../common/problems.ts";
-import { jsonOf, noContent, type Route, route, type RouteTarget } from "../common/routes.ts";
+import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { changeOf, count, only, page, pageOf, PageQuery } from "../common/schemas.ts";
-import { Version, versionOf } from "../common/versions.ts";
+import { conditionOf, IfMatch, Version } from "../common/versions.ts";
 
 /** An ACL: one operation that is allowed on a resource pattern. */
 export const AclBinding = only({
@@ -73,14 +73,6 @@ const UserPath = z.object({
   name: z.string().min(1).max(255).openapi({ example: "alice" }),
 });
 
-const USER: RouteTarget = {
-  name: "the user",
-  async versionOf(broker, { name }: { name: string }) {
-    const report = (await broker.users.list()).find((user) => user.name === name);
-    return report === undefined ? null : userOf(report).version;
-  },
-};
-
 /** The user routes. */
 export const USER_ROUTES: readonly Route[] = [
   route("GET /v1/users", {
@@ -108,14 +100,15 @@ export const USER_ROUTES: readonly Route[] = [
     description: "Omitted fields are unchanged. A new password logs the user out. " +
       "With `If-None-Match: *`, the request fails if the user exists.",
     params: UserPath,
-    target: USER,
-    headers: z.object({ "if-none-match": z.literal("*").optional() }),
+    headers: IfMatch.extend({ "if-none-match": z.literal("*").optional() }),
     json: UserChange,
     response: jsonOf(User, "The user"),
   }, async ({ broker, headers, json: { password, quota }, params }) => {
     const change = { ...(password && { password }), ...(quota && { quota }) };
     const mustBeNew = headers["if-none-match"] !== undefined;
-    return userOf(await broker.users.put(params.name, change, { mustBeNew }));
+    return userOf(
+      await broker.users.put(params.name, change, { ...conditionOf(headers), mustBeNew }),
+    );
   }),
 
   route(
@@ -145,23 +138,23 @@ export const USER_ROUTES: readonly Route[] = [
     id: "deleteUser",
     summary: "Delete a user and its ACLs",
     params: UserPath,
-    target: USER,
+    headers: IfMatch,
     response: noContent("The user was deleted and logged out"),
-  }, async ({ broker, params: { name } }) => {
-    await findUser(broker, name);
-    await broker.users.remove(name);
+  }, async ({ broker, headers, params: { name } }) => {
+    if (headers["if-match"] === undefined) await findUser(broker, name);
+    await broker.users.remove(name, conditionOf(headers));
   }),
 
   route("POST /v1/users/{name}/acls", {
     id: "alterAcls",
     summary: "Grant and revoke ACLs",
     params: UserPath,
-    target: USER,
+    headers: IfMatch,
     json: AclChange,
     response: jsonOf(User, "The user"),
-  }, async ({ broker, json: { add = [], remove = [] }, params }) => {
+  }, async ({ broker, headers, json: { add = [], remove = [] }, params }) => {
     const change = { add: add.map(aclEntryOf), remove: remove.map(aclEntryOf) };
-    return userOf(await broker.users.alterAcls(params.name, change));
+    return userOf(await broker.users.alterAcls(params.name, change, conditionOf(headers)));
   }),
 ];
 
@@ -179,7 +172,7 @@ function userOf({ credentials, hasOldPassword, name, quota, acls, version }: Use
     hasOldPassword,
     quota,
     acls: acls.map(aclJson),
-    version: versionOf(version, acls, quota),
+    version,
   };
 }
 

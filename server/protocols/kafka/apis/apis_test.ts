@@ -79,17 +79,17 @@ Deno.test("DeleteTopics finds a topic by id only if the name is null, as Kafka d
 
 Deno.test("DeleteTopics resolves a name against current metadata, not the node's stale copy", async () => {
   const broker = new MemoryBroker();
-  const ids: (string | null | undefined)[] = [];
+  const ids: unknown[] = [];
   const client = new TestClient(Object.assign(broker, {
-    deleteTopic: (_name: string, topicId?: string | null) => {
-      ids.push(topicId);
+    deleteTopic: (_name: string, expecting?: { expected?: readonly string[] | undefined }) => {
+      ids.push(expecting?.expected);
       return Promise.resolve();
     },
   }));
   const { topicId } = await broker.createTopic("a", { partitions: 1, settings: {} });
   await client.ask("DeleteTopics", 5, { topicNames: ["a"] });
   await client.ask("DeleteTopics", 6, { topics: [{ name: null, topicId }] });
-  assert.deepEqual(ids, [null, topicId]);
+  assert.deepEqual(ids, [undefined, [topicId]]);
   await client.ask("DeleteTopics", 6, {
     topics: [{ name: null, topicId }, { name: "a", topicId: NO_ID }],
   });

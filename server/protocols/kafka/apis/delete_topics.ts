@@ -78,7 +78,7 @@ export const DeleteTopics = api({
       }
       // Don't pass the id for a deletion by name. The local id may be stale, and belong to an
       // earlier topic.
-      await broker.deleteTopic(found.name, isById ? topicId : null);
+      await broker.deleteTopic(found.name, { expected: isById ? [topicId] : undefined });
       return { name: found.name, topicId: found.topicId };
     }),
   }));

@@ -101,6 +101,8 @@ const PERMANENT: Readonly<Record<Exclude<ErrorCode, keyof typeof TRANSIENT_ERROR
   unstableOffsetCommit: "UNSTABLE_OFFSET_COMMIT",
   // Kafka clients don't send conditional offset commits.
   offsetMismatch: "INVALID_REQUEST",
+  // Their only conditional change is the deletion of a topic by its id.
+  changed: "UNKNOWN_TOPIC_ID",
   // After either leader epoch error, consumers refresh their metadata and retry.
   fencedLeaderEpoch: "FENCED_LEADER_EPOCH",
   unknownLeaderEpoch: "UNKNOWN_LEADER_EPOCH",

@@ -6,6 +6,7 @@ import {
   TooLargeError,
 } from "../../../../storage/mod.ts";
 import {
+  ChangedError,
   ConcurrentTransactionsError,
   type ErrorCode,
   errorCodeOf,
@@ -77,6 +78,7 @@ const SAMPLES: Readonly<Record<ErrorCode, readonly [passes: boolean, Error]>> = 
   segmentClosed: [true, new SegmentClosedError("")],
   unavailable: [true, new UnavailableError("")],
   outcomeUnknown: [true, new OutcomeUnknownError("")],
+  changed: [false, new ChangedError("")],
   corrupt: [true, new CorruptionError("l", 0, "f", 0)],
   diskFull: [true, new DiskFullError("")],
   storageFailed: [true, new StoreFailedError("")],

@@ -1,0 +1,130 @@
+/**
+ * An operator's decision on one pending message, wherever the queue keeps it: in its runs, in a
+ * delay list, or nowhere yet, because it hasn't read that far.
+ *
+ * @module
+ */
+
+import {
+  type Expecting,
+  OffsetOutOfRangeError,
+  RejectedError,
+  requireExpected,
+  versionOf,
+} from "../../common/mod.ts";
+import { requireFormat } from "../../metadata/mod.ts";
+import { deliverAfterIn } from "./control_headers.ts";
+import type { DelayListReader } from "./delay_list_reader.ts";
+import type { PartitionQueues } from "./partition_queues.ts";
+import type { PendingMessage } from "./queue_messages.ts";
+import { readMessage } from "./queue_reads.ts";
+import { DECISIONS_FORMAT } from "./queue_record.ts";
+import type { QueueState } from "./queue_state.ts";
+import type { CurrentTime, JobRequest, QueuePolicy, Run } from "./queue_types.ts";
+
+/** Maximum number of decisions on messages that the queue hasn't read yet. */
+export const AHEAD_MAX = 4000;
+
+type JobState = Pick<PendingMessage, "attempts" | "state" | "worker">;
+
+/** One queue in one partition. */
+interface DecidingQueue {
+  readonly id: number;
+  readonly partition: PartitionQueues;
+  readonly state: QueueState;
+  readonly lists: DelayListReader;
+  readonly policy: QueuePolicy;
+  /** Expires leases, and returns the time. */
+  readonly update: () => CurrentTime;
+}
+
+/** Returns the state of a run's messages, as operators see it. */
+export function jobStateOf(
+  { attempts, dateMs, lease }: Run,
+  at: Pick<CurrentTime, "dateMs">,
+): JobState {
+  const waiting = dateMs > at.dateMs ? "delayed" : "available";
+  return { attempts, state: lease === null ? waiting : "acquired", worker: lease?.worker ?? null };
+}
+
+/** A job's identity is the id of its queue. */
+export function jobVersionOf(queueId: number, { attempts, state, worker }: JobState): string {
+  return versionOf(queueId, state, attempts, worker);
+}
+
+/**
+ * Applies the decision in memory. Returns false if the message is not pending.
+ *
+ * @throws {ChangedError | RejectedError} if nothing was changed.
+ */
+export async function decideOnJob(
+  queue: DecidingQueue,
+  decision: Expecting & { offset: number; action: JobRequest },
+): Promise<boolean> {
+  const { id, lists, partition, policy, state } = queue;
+  const { offset } = decision;
+  const action = decision.action === "run" ? "release" : decision.action;
+  const requireState = (run: Run | null, at: CurrentTime) =>
+    requireExpected(
+      decision,
+      "the job or its queue",
+      () => run && jobVersionOf(id, jobStateOf(run, at)),
+    );
+  const requireDecisions = (name: string) =>
+    requireFormat(partition.deps.metadata.state, { name, format: DECISIONS_FORMAT });
+  const dueMs = state.runAt(offset) === undefined ? await dueTimeOf(partition, offset) : 0;
+  const search = lists.newSearch({ dateMs: dueMs ?? 0, first: offset });
+  // The message may move between the runs and the lists during each read.
+  while (state.runAt(offset) === undefined && search.isOpen()) await search.step();
+  const at = queue.update();
+  if (state.runAt(offset) === undefined && search.isOpen()) {
+    return await decideOnJob(queue, decision);
+  }
+  const found = search.found();
+  const unread = offset >= state.stored.next && dueMs !== null && !state.isCancelledAhead(offset)
+    ? { first: offset, end: offset + 1, attempts: 0, dateMs: dueMs, lease: null, cause: null }
+    : null;
+  const run = state.runAt(offset) ?? found[0]?.run ?? unread;
+  requireState(run?.cause === null ? run : null, at);
+  if (run?.cause !== null) return false;
+  if (decision.action === "run" && run.lease !== null) return true;
+  if (action === "cancel" && run.lease !== null) {
+    throw new RejectedError(`the job is running on ${run.lease.worker}, so it can't be cancelled`);
+  }
+  if (run === unread) {
+    requireDecisions("a decision on a job that the queue hasn't reached");
+    if (action === "reject") {
+      throw new RejectedError("the queue hasn't reached this job, so it can't fail yet: cancel it");
+    }
+    if (state.ahead.length >= AHEAD_MAX) {
+      throw new RejectedError(
+        `${AHEAD_MAX} jobs ahead of the queue are already cancelled or released in ` +
+          `${partition.name}: start its workers, and retry when they have caught up`,
+      );
+    }
+    state.decideAhead({ offset, isCancelled: action === "cancel" });
+    return true;
+  }
+  if (found.length > 0) {
+    requireDecisions("a decision on one of so many delayed jobs");
+    lists.remove(found, offset);
+    state.admit(found[0]!.run);
+  }
+  return state.decide(offset, action, { at, policy });
+}
+
+/** Returns the time in a message's header, or 0. Returns `null` if there is no such message. */
+async function dueTimeOf(partition: PartitionQueues, offset: number): Promise<number | null> {
+  const { end, first } = partition.readableRange({ isUncommitted: true });
+  if (offset < first || offset >= end) return null;
+  const message = await readMessage(partition.deps.routes, partition.name, offset).catch(
+    (error) => {
+      if (!(error instanceof OffsetOutOfRangeError)) throw error;
+    },
+  );
+  if (message?.offset !== offset) return null;
+  const encoder = new TextEncoder();
+  const headers = message.headers.flatMap(({ name, value }) => [encoder.encode(name), value]);
+  const dueMs = deliverAfterIn([null, null, ...headers], partition.now());
+  return typeof dueMs === "string" ? 0 : dueMs;
+}

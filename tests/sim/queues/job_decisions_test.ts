@@ -1,0 +1,83 @@
+/** Directed tests of an operator's decisions on jobs. Three delayed messages form a delay list. */
+
+import assert from "node:assert/strict";
+import type { JobRequest } from "../../../server/features/queues/queue_types.ts";
+import { QUEUE, setUp } from "./directed.ts";
+
+const LATER_MS = 40_000;
+
+async function withJobs(seed: string, settings = "") {
+  const cluster = await setUp(seed, settings);
+  const { call, delay, take, wait } = cluster;
+  for (let batch = 0; batch < 5; batch++) {
+    await delay(...[3, 0, 2, 1].map((ms) => LATER_MS + ms));
+    assert.deepEqual(await take("a"), []);
+    await wait(100);
+  }
+  return {
+    ...cluster,
+    decide: (action: JobRequest, offset: number) =>
+      call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, action)),
+    takeAll: async () => {
+      const got: number[] = [];
+      for (let some = [0]; some.length > 0; got.push(...some)) {
+        some = await take("a", 100, "q", 500);
+      }
+      return got.sort((a, b) => a - b);
+    },
+  };
+}
+
+const range = (from: number, end: number) =>
+  Array.from({ length: end - from }, (_, at) => from + at);
+
+Deno.test("A job in a delay list, or ahead of the queue, can be cancelled or run, also across a failover", async () => {
+  const { decide, delay, finish, leader, report, takeAll, wait } = await withJobs("decisions");
+  await delay(LATER_MS, LATER_MS);
+  for (const offset of [0, 9, 19, 20]) assert.ok(await decide("cancel", offset));
+  for (const offset of [5, 21]) assert.ok(await decide("run", offset));
+  for (const offset of [9, 20, 22]) assert.ok(!await decide("cancel", offset));
+  leader().kill();
+  await wait(5000);
+  assert.deepEqual(await takeAll(), [5, 21]);
+  await assert.rejects(decide("cancel", 5), /is running on a/);
+  assert.ok(await decide("run", 5));
+  assert.deepEqual(await takeAll(), [], "a running job keeps its lease");
+  await wait(LATER_MS);
+  assert.deepEqual(await takeAll(), range(1, 19).filter((each) => each !== 5 && each !== 9));
+  const { deadTotal, delayed, lostTotal } = await report();
+  assert.deepEqual([deadTotal, delayed, lostTotal], [0, 0, 0]);
+  finish();
+});
+
+Deno.test("A purge drops the delayed jobs that were shown, and keeps later ones in the same list", async () => {
+  const { call, decide, finish, takeAll, wait } = await withJobs("purge");
+  assert.ok(await decide("cancel", 2));
+  const offsets = [{ partition: 0, from: 0, offset: 14 }];
+  assert.equal(await call(({ queues }) => queues.purge(QUEUE, { offsets })), 13);
+  await wait(LATER_MS);
+  assert.deepEqual(await takeAll(), range(14, 20));
+  await call(({ queues }) => queues.reset({ ...QUEUE, partition: 0 }, 0));
+  const outdated = { offsets: [{ partition: 0, from: 14, offset: 20 }] };
+  await assert.rejects(call(({ queues }) => queues.purge(QUEUE, outdated)), /has changed/);
+  finish();
+});
+
+Deno.test("Lost jobs stay unaccepted across a failover, until an operator accepts them", async () => {
+  const { call, finish, leader, report, takeAll, wait } = await withJobs("loss");
+  await call((broker) => broker.deleteRecords("t", 6));
+  await wait(LATER_MS);
+  assert.deepEqual(await takeAll(), range(6, 20));
+  const old = leader();
+  old.kill();
+  await wait(5000);
+  assert.equal((await report()).unacceptedLost, 6);
+  assert.equal(await call(({ queues }) => queues.acceptLoss(QUEUE)), 6);
+  old.start();
+  await wait(5000);
+  leader().kill();
+  await wait(5000);
+  const { lostTotal, unacceptedLost } = await report();
+  assert.deepEqual([lostTotal, unacceptedLost], [6, 0]);
+  finish();
+});
