@@ -244,7 +244,8 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Cancels a job in this queue. It is never delivered, and doesn't become a dead letter.
+   * Cancels a job in this queue. It doesn't become a dead letter, and only a {@link seek} brings it
+   * back.
    *
    * @param job The position that `produce()` has returned.
    * @returns `false` if the job is not pending: it is done, cancelled or dead-lettered.

@@ -123,9 +123,13 @@ export class DelayListReader {
 
   /** Rewrites one list without its messages before `end`, and returns their number. */
   rewriteWithout(end: number): Promise<number> {
+    return this.#partition.deps.lists.merges.run(() => this.#rewrite(end, { isLoss: false }));
+  }
+
+  #rewrite(end: number, { isLoss }: { isLoss: boolean }): Promise<number> {
     const choose = () =>
       this.#state.stored.lists.filter(({ lowestOffset }) => lowestOffset < end).slice(0, 1);
-    return this.#partition.deps.lists.merges.run(() => this.#merge(choose, end));
+    return this.#merge(choose, { isLoss, purgedBefore: end });
   }
 
   end(): void {
@@ -179,7 +183,7 @@ export class DelayListReader {
     if (stored.lost > lost) this.#partition.deps.onLost(stored.lost - lost);
     // Persist a dropped list. Otherwise the next leader would count its messages as lost again.
     if (stored.lists !== before) this.#partition.changed();
-    if (!this.#isMerging && lists.toMerge().length > 0) this.#mergeAll();
+    if (!this.#isMerging && this.#needsMerge) this.#mergeAll();
     return ms;
   }
 
@@ -238,13 +242,28 @@ export class DelayListReader {
     return bytes && new PartReader(bytes);
   }
 
+  /**
+   * A list with deleted messages is rewritten too. Otherwise their loss would be reported only at
+   * their due time, which may be months later.
+   */
+  get #needsMerge(): boolean {
+    return this.hasBefore(this.#partition.firstOffset) || this.#lists.toMerge().length > 0;
+  }
+
+  #mergeNext(): Promise<number> {
+    const { firstOffset } = this.#partition;
+    return this.hasBefore(firstOffset)
+      ? this.#rewrite(firstOffset, { isLoss: true })
+      : this.#merge(() => this.#lists.toMerge());
+  }
+
   async #mergeAll(): Promise<void> {
     const partition = this.#partition;
     const { clock, delayJob, lists, random } = partition.deps;
     const subject = `${this.#subject}, merge`;
     this.#isMerging = true;
-    for (let failures = 0; !this.#isClosed && this.#lists.toMerge().length > 0;) {
-      const merge = () => delayJob.track(this.#merge(() => this.#lists.toMerge()), subject);
+    for (let failures = 0; !this.#isClosed && this.#needsMerge;) {
+      const merge = () => delayJob.track(this.#mergeNext(), subject);
       const isDone = partition.hasDiskSpace() &&
         await lists.merges.run(merge).then(() => true, () => false);
       if (isDone) failures = 0;
@@ -274,7 +293,10 @@ export class DelayListReader {
   }
 
   /** Merges the lists that `choose` returns into one new list. See `DelayLists.replace`. */
-  async #merge(choose: () => StoredList[], purgedBefore = 0): Promise<number> {
+  async #merge(
+    choose: () => StoredList[],
+    { isLoss = false, purgedBefore = 0 } = {},
+  ): Promise<number> {
     const partition = this.#partition;
     const lists = this.#lists;
     // Commit first, so that no append contains two merged lists.
@@ -287,6 +309,7 @@ export class DelayListReader {
     await mergeLists(merge, { mark: this.#state.stored.mark, read });
     const { lost } = this.#state.stored;
     const purged = lists.replace(merge);
+    if (isLoss) this.#state.stored.lost += purged;
     partition.deps.onLost(this.#state.stored.lost - lost);
     this.#onChange();
     await partition.commit();

@@ -232,6 +232,12 @@ export class PartitionQueues {
     return this.deps.routes.partitionNow(this.name)!.topic;
   }
 
+  /** The log start offset. Unlike {@link readableRange}, it never throws. */
+  get firstOffset(): number {
+    const partition = this.deps.routes.partitionNow(this.name);
+    return partition === undefined ? 0 : logStartOffsetOf(partition);
+  }
+
   /** The number of the oldest segment. */
   get firstSegment(): number {
     return this.deps.routes.partitionNow(this.name)?.segments[0]?.number ?? 0;

@@ -66,6 +66,9 @@ Deno.test("A purge drops the delayed jobs that were shown, and keeps later ones 
 Deno.test("Lost jobs stay unaccepted across a failover, until an operator accepts them", async () => {
   const { call, finish, leader, report, takeAll, wait } = await withJobs("loss");
   await call((broker) => broker.deleteRecords("t", 6));
+  await wait(11_000);
+  const trimmed = await report();
+  assert.deepEqual([trimmed.lostTotal, trimmed.delayed], [6, 14], "before they are due");
   await wait(LATER_MS);
   assert.deepEqual(await takeAll(), range(6, 20));
   const old = leader();

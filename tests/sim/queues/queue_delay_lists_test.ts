@@ -99,7 +99,7 @@ Deno.test("A delay list does not postpone max.compaction.lag.ms in an idle parti
   finish();
 });
 
-Deno.test("A message that is trimmed while in a delay list counts as lost, with its list or at its due time", async () => {
+Deno.test("A message that is trimmed while in a delay list counts as lost, with its list or alone", async () => {
   const cluster = await setUp("lists trimmed");
   const { call, finish, partition, put, report, say, take, wait } = cluster;
   await listInEmptySegment(cluster);
