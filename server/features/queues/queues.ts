@@ -677,6 +677,13 @@ export class Queues implements QueueApi {
         format: DECISIONS_FORMAT,
       });
     }
+    // During a rolling upgrade, a leader of the last release checks no condition.
+    if (expected !== undefined && this.#deps.metadata.state.format < DECISIONS_FORMAT) {
+      const job = (await this.unfinished(queue, target.partition)).find((each) =>
+        each.offset === offset
+      );
+      requireExpected(target, "the job or its queue", () => job?.version ?? null);
+    }
     return await this.#change(queue, this.#rpc.decide, [offset, action, { expected }]);
   }
 

@@ -182,3 +182,29 @@ Deno.test("A lost node doesn't block the finalization even if it was never upgra
   await administer((broker) => broker.finalizeUpgrade());
   finish();
 });
+
+testWithLastRelease(
+  "A job's condition holds while a leader of the last release has the job",
+  async () => {
+    const { newer, older } = await buildsOf("lastRelease") as BuildPair;
+    const { clock, connect, machines, start } = directedCluster("mixed jobs", { nodes: 3 });
+    for (const machine of machines) machine.build = older;
+    await start();
+    const ask = await connect("n1");
+    for (const request of ["REGISTER t", "PUT t job"]) assert.equal(await ask(request), "OK");
+    const upgraded = machines[2]!;
+    upgraded.kill();
+    await clock.settle(sleep(clock, 15_000));
+    upgraded.build = newer;
+    upgraded.start();
+    await clock.runUntil(() => upgraded.state === "up", { maxMs: STEP_MS_MAX });
+    const { queues } = upgraded.node!.broker;
+    const target = { queue: "q", topic: "t", partition: 0 };
+    await clock.settle(queues.create(target, { isShareGroup: false }));
+    const { version } = (await clock.settle(queues.unfinished(target, 0)))[0]!;
+    const reject = (expected: string) =>
+      clock.settle(queues.decide({ ...target, expected: [expected] }, 0, "reject"));
+    await assert.rejects(reject(`${version}0`), /has changed/);
+    assert.ok(await reject(version));
+  },
+);
