@@ -106,7 +106,7 @@ const COMPATIBLE_ADDITIONS: readonly Edit[] = [
     }`,
   }),
   insert(METADATA, {
-    before: "const response = await METADATA_RPC.propose.call(",
+    before: "const response = await this.#forward(",
     text: `METADATA_RPC.hint.send(this.#peers, leader, 1);
       METADATA_RPC.controlHint.send(this.#peers, leader, 1);`,
   }),

@@ -15,6 +15,7 @@ import {
   OutcomeUnknownError,
   READ_BYTES_MAX,
   requireNoMoreSkipped,
+  SegmentClosedError,
   SerialTasks,
   UnavailableError,
   wireMessage,
@@ -461,6 +462,8 @@ export class LeaderQueue {
       count += state.purge(end, options) + this.lists.dropBefore(end);
       if (!this.lists.hasBefore(end)) break;
       count += await this.lists.rewriteWithout(end).catch((error) => {
+        // A list can't be read while the segment rotates. The commit waits for the next segment.
+        if (error instanceof SegmentClosedError) return this.#partition.commit().then(() => 0);
         throw new OutcomeUnknownError(`some jobs may be dropped: ${wireMessage(error)}`);
       });
     }

@@ -365,7 +365,8 @@ Deno.test("HttpSession.end() responds with unavailable if the client is not at f
   await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   await client.until(/live\n$/);
   await client.send("GET /");
-  await until(() => client.session.isMidRequest);
+  // Bytes that arrive before the previous response has closed count as that request's.
+  while (!client.session.isMidRequest) await client.send("x").then(() => sleep(client.clock, 1));
   client.session.end("too many bytes");
   assert.match(await client.until(/\}\n$/), /^HTTP\/1\.1 503 .*problem\+json.*"unavailable"/s);
   await client.ended;

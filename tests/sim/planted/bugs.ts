@@ -503,8 +503,8 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a segment number is never reused, so data of a deleted topic never reappears",
     edits: [{
       file: "server/metadata/state.ts",
-      from: "return Math.max(this.deleted.get(topic) ?? 1, this.firstSegmentMin);",
-      to: "return this.deleted.size < 0 ? this.deleted.get(topic)! : 1;",
+      from: "const first = Math.max(this.deleted.get(topic) ?? 1, this.firstSegmentMin);",
+      to: "const first = 1;",
     }],
     scenario: "recreations",
   },

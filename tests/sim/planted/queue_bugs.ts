@@ -304,7 +304,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
     name: "HTTP rejects an invalid",
     of: STEERING_TEST,
     file: "server/broker/message_appends.ts",
-    from: "problemWithHeaders(headers, dateMs);",
+    from: "problemWithHeaders(headers, { dateMs, retentionMs });",
     to: "null;",
   }),
   clientHidesJob: tested("O2: only the server's batches can target one queue", {
@@ -331,24 +331,23 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   purgeKeepsLists: tested("O8: a purge also drops the messages in delay lists", {
     name: "A purge permanently drops",
     of: OPERATIONS_TEST,
-    file: STATE,
-    from:
-      "const next = Math.max(this.stored.next, end);\n    Object.assign(this.stored, { next, lists: [], ",
-    to: "const next = Math.max(this.stored.next, end);\n    Object.assign(this.stored, { next, ",
+    file: QUEUE,
+    from: " + this.lists.dropBefore(end);\n      if (!this.lists.hasBefore(end)) break;",
+    to: ";\n      break;",
   }),
   purgeIsNotStored: tested("O8: a purge is committed before its response", {
     name: "A purge permanently drops",
     of: OPERATIONS_TEST,
     file: QUEUE,
-    from: "this.#invalid.atMs = -Infinity;\n    await this.#partition.commit();",
-    to: "this.#invalid.atMs = -Infinity;",
+    from: "this.#wakeWorkers();\n    await this.#partition.commit();\n    return count;",
+    to: "this.#wakeWorkers();\n    return count;",
   }),
   purgeDropsDying: tested("O8: a purge keeps archiving messages", {
     name: "A purge and a seek keep",
     of: OPERATIONS_TEST,
     file: STATE,
-    from: "end }, (run) => isWaiting(run) ? [] : [run]);",
-    to: "end }, (run) => run.lease === null ? [] : [run]);",
+    from: "if (run.lease === null) return isWaiting(run) ? [] : [run];",
+    to: "if (run.lease === null) return [];",
   }),
   seekIsNotStored: tested("O8: a seek is committed before its response", {
     name: "replays or skips",

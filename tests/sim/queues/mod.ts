@@ -151,9 +151,15 @@ export class QueueLoad {
   }
 
   /** Calls a random running node. Returns `null` if the call fails or times out. */
-  async #call<T>(random: SeededRandom, call: (broker: Broker) => Promise<T>): Promise<T | null> {
-    const { clock, machines } = this.#deps;
-    const { isPaused, node } = random.pick(machines);
+  #call<T>(random: SeededRandom, call: (broker: Broker) => Promise<T>): Promise<T | null> {
+    return this.#callOn(random.pick(this.#deps.machines), call);
+  }
+
+  async #callOn<T>(
+    { isPaused, node }: Machine,
+    call: (broker: Broker) => Promise<T>,
+  ): Promise<T | null> {
+    const { clock } = this.#deps;
     if (node === null || isPaused) return null;
     const made = Promise.try(call, node.broker).catch((error) => {
       if (error instanceof TypeError || error.name === "AssertionError") {
@@ -201,9 +207,12 @@ export class QueueLoad {
     if (this.#isCalm || this.#candidates.length === 0) return;
     const job = random.pick(this.#candidates.slice(-DECIDED_AMONG));
     const action = random.chance(0.7) ? "cancel" : "run";
+    const machine = random.pick(this.#deps.machines);
+    // The last release has no route for these actions.
+    if (machine.build.name === "lastRelease") return;
     this.history.deciding(job, action);
-    const isDone = await this.#call(
-      random,
+    const isDone = await this.#callOn(
+      machine,
       ({ queues }) => queues.decide({ ...WORK, partition: job.partition }, job.offset, action),
     );
     this.#deps.transcript.add("operator", `${action} ${job.partition}:${job.offset} → ${isDone}`);

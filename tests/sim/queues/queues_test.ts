@@ -218,7 +218,7 @@ Deno.test("A dead letter waits until its topic accepts it, and is redriven once"
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await wait(6000);
   const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
-  assert.deepEqual(await redriveMessages(), { redriven: 1, deleted: 0, remaining: 0 });
+  assert.deepEqual(await redriveMessages(), { before: 1, redriven: 1, deleted: 0, remaining: 0 });
   assert.deepEqual(await take("b"), [0]);
   assert.ok(await say("b", "accept", 0));
   assert.deepEqual([(await redriveMessages()).redriven, await take("c")], [0, []]);
@@ -239,9 +239,10 @@ Deno.test("Dead letters above the last stable offset are redriven after the tran
   assert.ok(await say("a", "reject", 0, 2));
   await wait(1000);
   const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
-  assert.deepEqual(await redriveMessages(), { redriven: 0, deleted: 0, remaining: 2 });
+  assert.deepEqual(await redriveMessages(), { before: 3, redriven: 0, deleted: 0, remaining: 2 });
   await call((broker) => transactions(broker).end(producer, { isCommit: false, isAwaited: true }));
   assert.deepEqual([await redriveMessages(), await take("b")], [{
+    before: 4,
     redriven: 2,
     deleted: 0,
     remaining: 0,
@@ -288,7 +289,12 @@ Deno.test("A dead letter whose message was deleted is appended again, for its qu
   const redriveMessages = (mayAppend: boolean) =>
     call(({ queues }) => queues.redriveMessages(QUEUE, { mayAppend }));
   await assert.rejects(redriveMessages(false), /requires the write ACL/);
-  assert.deepEqual(await redriveMessages(true), { redriven: 2, deleted: 0, remaining: 0 });
+  assert.deepEqual(await redriveMessages(true), {
+    before: 2,
+    redriven: 2,
+    deleted: 0,
+    remaining: 0,
+  });
   await put(1);
   assert.deepEqual([(await take("b")).sort(), await take("b", 9, "other")], [[1, 2, 3], [3]]);
   assert.equal((await report()).lostTotal, 0);
@@ -309,7 +315,8 @@ Deno.test("Dead letters are also redriven from a previous dead-letter topic, and
   assert.equal(await ask("REGISTER t max.message.bytes=1000"), "OK");
   await wait(500);
   const result = await call(({ queues }) => queues.redriveMessages(QUEUE));
-  assert.deepEqual([result, await take("b")], [{ redriven: 2, deleted: 1, remaining: 0 }, [1, 2]]);
+  assert.deepEqual(result, { before: 1, redriven: 2, deleted: 1, remaining: 0 });
+  assert.deepEqual(await take("b"), [1, 2]);
   finish();
 });
 

@@ -12,7 +12,7 @@ import type { ScenarioName } from "./simulation.ts";
  */
 const PINS: Readonly<Partial<Record<ScenarioName, Record<string, number>>>> = {
   absentFiles: { hideFiles: 1 },
-  aging: { coldLogsAtPowerCuts: 1, triggeredCuts: 1, reassignments: 3, erasures: 12 },
+  aging: { coldLogsAtPowerCuts: 2, triggeredCuts: 2, reassignments: 3, erasures: 12 },
   ambushes: { ambush: 1 },
   beyondPromise: { lost: 4 },
   blackouts: { blackout: 2 },
