@@ -19,8 +19,9 @@ import type { PartitionQueues } from "./partition_queues.ts";
 import type { PendingMessage } from "./queue_messages.ts";
 import { readMessage } from "./queue_reads.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
+import type { QueueSettings } from "./queue_settings.ts";
 import type { QueueState } from "./queue_state.ts";
-import type { CurrentTime, JobRequest, QueuePolicy, Run } from "./queue_types.ts";
+import type { CurrentTime, JobRequest, Run } from "./queue_types.ts";
 
 /** Maximum number of decisions on messages that the queue hasn't read yet. */
 export const AHEAD_MAX = 4000;
@@ -33,7 +34,7 @@ interface DecidingQueue {
   readonly partition: PartitionQueues;
   readonly state: QueueState;
   readonly lists: DelayListReader;
-  readonly policy: QueuePolicy;
+  readonly policy: QueueSettings;
   /** Expires leases, and returns the time. */
   readonly update: () => CurrentTime;
 }
@@ -72,7 +73,7 @@ export async function decideOnJob(
     );
   const requireDecisions = (name: string) =>
     requireFormat(partition.deps.metadata.state, { name, format: DECISIONS_FORMAT });
-  const dueMs = state.runAt(offset) === undefined ? await dueTimeOf(partition, offset) : 0;
+  const dueMs = state.runAt(offset) === undefined ? await dueTimeOf(queue, offset) : 0;
   const search = lists.newSearch({ dateMs: dueMs ?? 0, first: offset });
   // The message may move between the runs and the lists during each read.
   while (state.runAt(offset) === undefined && search.isOpen()) await search.step();
@@ -114,10 +115,18 @@ export async function decideOnJob(
 }
 
 /** Returns the time in a message's header, or 0. Returns `null` if there is no such message. */
-async function dueTimeOf(partition: PartitionQueues, offset: number): Promise<number | null> {
+async function dueTimeOf(
+  { partition, policy, state }: DecidingQueue,
+  offset: number,
+): Promise<number | null> {
   const { end, first } = partition.readableRange({ isUncommitted: true });
   if (offset < first || offset >= end) return null;
-  const message = await readMessage(partition.deps.routes, partition.name, offset).catch(
+  // The queue will skip an aborted message. But it may have read one under another isolation
+  // level, and a message of an open transaction may still become a job.
+  const isUncommitted = policy.isUncommitted || offset < state.stored.next ||
+    offset >= partition.readableRange(policy).end;
+  const { deps: { routes }, name } = partition;
+  const message = await readMessage(routes, name, offset, { isUncommitted }).catch(
     (error) => {
       if (!(error instanceof OffsetOutOfRangeError)) throw error;
     },

@@ -369,33 +369,34 @@ export function messagesWith(
 }
 
 /**
- * Reads the first message at or after `offset`, even an unstable or aborted one, which a queue may
- * have delivered.
+ * Reads the first message at or after `offset`. By default, that may be an unstable or aborted one,
+ * which a queue may have delivered.
  */
 export async function readMessage(
   routes: Routes,
   partition: string,
   offset: number,
+  { isUncommitted = true } = {},
 ): Promise<Message | undefined> {
   const { decompression } = routes;
-  const records = await readRecords(routes, partition, { offset, count: 1 });
+  const records = await readRecords(routes, partition, { offset, count: 1, isUncommitted });
   if (decompression.mustWait(records.bytes.length)) await decompression.next();
   const reader = new MessageReader(records, { offset, decompression });
   return reader.next() ? reader.message() : undefined;
 }
 
 /**
- * Returns a copy of the log records with up to `count` messages from `offset`, including unstable
- * and aborted ones.
+ * Returns a copy of the log records with up to `count` messages from `offset`, by default
+ * including unstable and aborted ones.
  */
 export async function readRecords(
   routes: Routes,
   partition: string,
-  { count, offset }: { offset: number; count: number },
+  range: { offset: number; count: number; isUncommitted?: boolean },
 ): Promise<StoredRecords> {
-  const spec = { offset, count, maxBytes: READ_BYTES_MAX, isUncommitted: true };
+  const spec = { maxBytes: READ_BYTES_MAX, isUncommitted: true, ...range };
   const found = await fetchPastHoles(routes, partition, spec);
-  const records = { bytes: found.bytes.slice(), firstOffset: found.firstOffset ?? offset };
+  const records = { bytes: found.bytes.slice(), firstOffset: found.firstOffset ?? range.offset };
   found.release?.();
   return records;
 }

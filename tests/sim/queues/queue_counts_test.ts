@@ -51,6 +51,19 @@ Deno.test("The available count excludes transaction markers and aborted messages
   finish();
 });
 
+Deno.test("An unread message of an aborted transaction can't be cancelled", async () => {
+  const cluster = await withQueue("cancel aborted");
+  const { call, finish, report } = cluster;
+  const cancel = (offset: number) =>
+    call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, "cancel"));
+  await commit(cluster, 20);
+  await abort(cluster, 3);
+  await commit(cluster, 2);
+  assert.deepEqual([await cancel(22), await cancel(25)], [false, true]);
+  assert.equal((await report()).available, 21);
+  finish();
+});
+
 Deno.test("The lost count includes only deleted offsets that had messages, even without an earlier report", async () => {
   const cluster = await withQueue("lost markers");
   const { call, finish, report, wait } = cluster;
