@@ -12,7 +12,9 @@ import type { RedriveResult } from "./queue_types.ts";
  * @param send Its `before` is that of the first response, so a job that fails again is spared.
  */
 export async function redriveAll(
-  send: (before: number | undefined) => Promise<RedriveResult & { readonly before?: number }>,
+  send: (
+    before: number | undefined,
+  ) => Promise<RedriveResult & { readonly before?: number | undefined }>,
   { discardsDeleted = false }: { discardsDeleted?: boolean | undefined } = {},
 ): Promise<RedriveResult> {
   let total: RedriveResult = { redriven: 0, deleted: 0, remaining: Infinity };

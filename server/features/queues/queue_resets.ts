@@ -14,7 +14,7 @@ import {
 } from "../../common/mod.ts";
 import type { Routes } from "../../partitions/mod.ts";
 import type { PartitionQueueReport, ResetOptions } from "./queue_messages.ts";
-import type { QueueReport } from "./queue_reports.ts";
+import { hasOldLeader, type QueueReport } from "./queue_reports.ts";
 import {
   findSeekChange,
   reportsAt,
@@ -54,23 +54,31 @@ export async function purgeQueue(
     const what = "the queue's position";
     requireNoMoreSkipped({ from: starts.get(partition), offset: offset ?? 0 }, { position, what });
   }
-  const counts = await changeAll(
+  return await sumOver(
     all.filter(({ report }) => report.start < report.end),
     // A leader of the last release returns no count.
     async ({ offset, report }) =>
       await purge(report.partition, offset, starts.get(report.partition) ?? null) ??
         report.available + report.delayed,
   );
-  return counts.reduce((sum, each) => sum + each, 0);
+}
+
+/** Changes each partition, and returns the sum of the results. */
+export async function sumOver<T>(
+  partitions: readonly T[],
+  change: (partition: T) => Promise<number>,
+): Promise<number> {
+  return (await changeAll(partitions, change)).reduce((sum, each) => sum + each, 0);
 }
 
 /** See `QueueApi.seek`. `reset` moves one partition, and returns the effective offset. */
 export async function seekQueue(
   queue: QueueReport,
   { isDryRun, partition, replays, to }: SeekOptions,
-  { reset, routes, topic }: {
+  { purge, reset, routes, topic }: {
     routes: Routes;
     topic: string;
+    purge: (partition: number, offset: number) => Promise<unknown>;
     reset: (partition: number, offset: number, options: ResetOptions) => Promise<number>;
   },
 ): Promise<SeekChange[]> {
@@ -92,7 +100,15 @@ export async function seekQueue(
     requireNoMoreSkipped({ from: shown.get(partition), offset }, { position, what });
   }
   if (isDryRun) return changes;
+  const oldEnds = new Map(
+    queue.partitions.filter(hasOldLeader).map(({ end, partition }) => [partition, end]),
+  );
   return await changeAll(changes, async (change) => {
+    // An old leader would replay the later jobs. Its purge spares them, but revokes no leases.
+    if (replays === false && change.to < (oldEnds.get(change.partition) ?? 0)) {
+      await purge(change.partition, change.to);
+      return change;
+    }
     const options = { from: shown.get(change.partition) ?? null, replays: replays ?? true };
     return { ...change, to: await reset(change.partition, change.to, options) };
   });
@@ -102,7 +118,7 @@ export async function seekQueue(
  * After a partial success, throws {@link OutcomeUnknownError}, because other errors imply that
  * nothing changed.
  */
-export async function changeAll<T, R>(
+async function changeAll<T, R>(
   partitions: readonly T[],
   change: (partition: T) => Promise<R>,
 ): Promise<R[]> {

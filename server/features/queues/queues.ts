@@ -45,26 +45,26 @@ import {
   listPendingDeadLetters,
   partitionOfDeadLetter,
   type PendingDeadLetters,
+  rangeOf,
 } from "./pending_dead_letters.ts";
 import type {
   AcquiredMessages,
   AcquireRequest,
   LocallyAcquired,
   LocalTakeRequest,
-  PartitionQueueReport,
   PendingMessage,
   RedriveOptions,
   RedriveOutcome,
   RedriveResult,
 } from "./queue_messages.ts";
-import { type QueueReport, queueReport } from "./queue_reports.ts";
+import { hasOldLeader, type QueueReport, queueReport } from "./queue_reports.ts";
 import { type ChangeEndpoint, QUEUE_RPC, serveQueues } from "./queue_rpc.ts";
-import { changeAll, purgeQueue, type SeekOptions, seekQueue } from "./queue_resets.ts";
+import { purgeQueue, type SeekOptions, seekQueue, sumOver } from "./queue_resets.ts";
 import { requireReports, type SeekChange } from "./queue_seek.ts";
 import { GROUP_SETTINGS, QueueSettings, requireRetained } from "./queue_settings.ts";
 import { PROMPT_START_MS } from "./queue_start.ts";
 import type { Acknowledgement } from "./queue_state.ts";
-import { redriveQueue } from "./queue_redrive.ts";
+import { redriveQueue, requireSparing } from "./queue_redrive.ts";
 import { jobVersionOf } from "./job_decisions.ts";
 import type { JobRequest } from "./queue_types.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
@@ -225,7 +225,7 @@ export interface QueueApi {
   redriveMessages(
     name: QueueName,
     options?: RedriveOptions,
-  ): Promise<RedriveResult & { before: number }>;
+  ): Promise<RedriveResult & { before?: number }>;
   /** Redrives the dead letter at one offset of the queue's dead-letter topic. */
   redriveSingle(
     name: QueueName,
@@ -543,7 +543,7 @@ export class Queues implements QueueApi {
   async redriveMessages(
     name: QueueName,
     options: RedriveOptions = {},
-  ): Promise<RedriveResult & { before: number }> {
+  ): Promise<RedriveResult & { before?: number }> {
     const { discardsDeleted = false, mayAppend = true } = options;
     const search = await this.#deadLetterSearchOf(name);
     return await redriveQueue({
@@ -559,40 +559,30 @@ export class Queues implements QueueApi {
     }, options);
   }
 
-  /** Changes each selected partition, and returns the sum of the results. */
-  async #sumOver(
-    name: QueueName,
-    isSelected: (report: PartitionQueueReport) => boolean,
-    change: (target: QueuePartition) => Promise<number>,
-  ): Promise<number> {
-    const reports = requireReports(await this.#reportOf(name), null).filter(isSelected);
-    const counts = await changeAll(reports, ({ partition }) => change({ ...name, partition }));
-    return counts.reduce((sum, count) => sum + count, 0);
-  }
-
-  acceptLoss(name: QueueName): Promise<number> {
+  async acceptLoss(name: QueueName): Promise<number> {
     requireFormat(this.#deps.metadata.state, {
       name: "accepting a loss",
       format: DECISIONS_FORMAT,
     });
-    return this.#sumOver(
-      name,
-      ({ unacceptedLost = 0 }) => unacceptedLost > 0,
-      (target) => this.#change(target, this.#rpc.acceptLoss, []),
+    return await sumOver(
+      requireReports(await this.#reportOf(name), null).filter((each) => each.unacceptedLost),
+      ({ partition }) => this.#change({ ...name, partition }, this.#rpc.acceptLoss, []),
     );
   }
 
   async discard(name: QueueName, offset: number | { before: number } | null): Promise<number> {
     if (typeof offset !== "number") {
       const { topic } = await this.#deadLetterSearchOf(name);
-      return await this.#sumOver(
-        name,
-        ({ deadLetters }) => deadLetters > 0,
-        (target) =>
-          offset === null
-            ? this.#change(target, this.#rpc.discard, [null])
-            : this.#change(target, this.#rpc.discardBefore, [{ topic, offset: offset.before }]),
-      );
+      const reports = requireReports(await this.#reportOf(name), null)
+        .filter(({ deadLetters }) => deadLetters > 0);
+      const range = offset && await rangeOf(this.#deps.routes, topic);
+      if (range) requireSparing(reports, { ...offset, ...range });
+      return await sumOver(reports, (report) => {
+        const target = { ...name, partition: report.partition };
+        return offset === null || hasOldLeader(report)
+          ? this.#change(target, this.#rpc.discard, [null])
+          : this.#change(target, this.#rpc.discardBefore, [{ topic, offset: offset.before }]);
+      });
     }
     const search = { ...await this.#deadLetterSearchOf(name), offset };
     const partition = await partitionOfDeadLetter(this.#deps.routes, search);
@@ -643,6 +633,7 @@ export class Queues implements QueueApi {
     return await seekQueue(await this.#reportOf(name), options, {
       routes: this.#deps.routes,
       topic: name.topic,
+      purge: (partition, ...args) => this.#change({ ...name, partition }, this.#rpc.purge, args),
       reset: (partition, ...args) => this.#change({ ...name, partition }, this.#rpc.reset, args),
     });
   }

@@ -153,8 +153,8 @@ export const RedriveResult = z.object({
   remaining: count.describe(
     "Dead letters that are left. Repeat the request while it makes progress, and then when the queue has capacity",
   ),
-  before: count.describe(
-    "Pass it when you repeat the request, to spare jobs that have failed again",
+  before: count.optional().describe(
+    "Pass it when you repeat the request, to spare jobs that have failed again. It may be absent during an upgrade",
   ),
 }).openapi("RedriveResult");
 export type RedriveResult = z.infer<typeof RedriveResult>;
