@@ -96,6 +96,8 @@ const ISOLATION_WAITS_MS = [2, 50];
  * already running.
  */
 const FILL_WAIT_MS_MAX = 250;
+/** Maximum wait of an operation for the reports of all partitions, in milliseconds. */
+const ROTATION_WAIT_MS = 1000;
 /** Maximum number of partitions in one listing of pending messages. */
 const LISTED_PARTITIONS_MAX = 4;
 
@@ -549,7 +551,7 @@ export class Queues implements QueueApi {
     return await redriveQueue({
       routes: this.#deps.routes,
       search,
-      reports: async () => requireReports((await this.#reportsOf([search.queue]))[0]!, null),
+      reports: async () => requireReports(await this.#fullReportOf(search.queue), null),
       redrive: (partition, bounds) =>
         this.#change({ ...name, partition }, this.#rpc.redriveMessages, [{
           ...bounds,
@@ -639,7 +641,18 @@ export class Queues implements QueueApi {
   }
 
   async #reportOf(name: QueueName): Promise<QueueReport> {
-    return (await this.#reportsOf([await this.#mustFind(name)]))[0]!;
+    return await this.#fullReportOf(await this.#mustFind(name));
+  }
+
+  /** A partition doesn't report while its segment rotates, so this waits briefly for it. */
+  async #fullReportOf(info: QueueInfo): Promise<QueueReport> {
+    const { clock } = this.#deps;
+    const deadlineMs = clock.nowMs() + ROTATION_WAIT_MS;
+    for (let failures = 1;; failures++) {
+      const report = (await this.#reportsOf([info]))[0]!;
+      if (report.unavailable === 0 || clock.nowMs() >= deadlineMs) return report;
+      await sleep(clock, BACKOFF.ceilingMs(failures));
+    }
   }
 
   async unfinished(

@@ -314,3 +314,17 @@ Deno.test("A deletion is refused if its condition is outdated, or would be ignor
   assert.equal((await cluster.report()).available, 3);
   cluster.finish();
 });
+
+Deno.test("A purge succeeds while the segment rotates", async () => {
+  const { call, finish, partition, put, wait } = await setUp("purge and rotation");
+  let purged = 0;
+  let count = 0;
+  await call(({ queues }) => queues.create(QUEUE, { isShareGroup: false }));
+  for (; partition().segments.length < 5; count++) {
+    await put(1);
+    await wait(count % 3);
+    purged += await call(({ queues }) => queues.purge(QUEUE));
+  }
+  assert.equal(purged, count);
+  finish();
+});
