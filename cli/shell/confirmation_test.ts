@@ -111,3 +111,9 @@ Deno.test("walrus cli applies what its prompt showed, or nothing", async () => {
     });
   }
 });
+
+Deno.test("walrus cli doesn't confirm a purge that would omit an unavailable partition", async () => {
+  const queue = { available: 1, delayed: 0, partitions: [], unavailablePartitions: 1 };
+  const client = fake<WalrusClient>({ http: () => Promise.resolve(queue) } as object);
+  await assert.rejects(questionOf(client, "queues purge t q"), /Nothing was purged. A partition/);
+});

@@ -10,6 +10,7 @@ import {
   heldJobsText,
   movesText,
   previewedOffsetsOf,
+  PURGE_UNAVAILABLE,
   purgeBodyOf,
   purgedCountOf,
   purgeText,
@@ -27,7 +28,7 @@ import type {
   TransactionList,
 } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import { configOption } from "../common/mod.ts";
+import { configOption, FailureError } from "../common/mod.ts";
 import { countText, isoTimeText } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { jobCommands, queuePath } from "./job_commands.ts";
@@ -184,7 +185,9 @@ function purgeCommand(deps: ShellDeps): Command {
       let shown: QueueDetails | undefined;
       const question = async () => {
         shown = await client.http<QueueDetails>(`GET ${queuePath([topic, queue])}`);
-        if (purgedCountOf(shown).count === 0) return null;
+        const { count } = purgedCountOf(shown);
+        if (count === null) throw new FailureError(`Nothing was purged. ${PURGE_UNAVAILABLE}`);
+        if (count === 0) return null;
         return `Discard ${purgeText(shown)}, from ${printableText(queue)}?`;
       };
       await requireConfirmation(deps, { question, cancelMessage: "Nothing was purged.", yes });

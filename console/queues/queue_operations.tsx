@@ -10,6 +10,7 @@ import {
   identityOf,
   movesText,
   previewedOffsetsOf,
+  PURGE_UNAVAILABLE,
   purgeBodyOf,
   purgeText,
 } from "../../server/common/message_count.ts";
@@ -120,6 +121,7 @@ function PurgeDialog(props: { queue: QueueDetails; onClose: () => void }): JSX.E
       title={`Purge ${queue.name}?`}
       action="Purge queue"
       isDangerous
+      isDisabled={queue.unavailablePartitions > 0}
       onClose={props.onClose}
       path={pathOf(queue, "purge")}
       version={identityOf(queue.version)}
@@ -128,6 +130,7 @@ function PurgeDialog(props: { queue: QueueDetails; onClose: () => void }): JSX.E
       <p>
         This discards {purgeText(queue)}. New messages, dead letters and the topic are not affected.
       </p>
+      {queue.unavailablePartitions > 0 && <Notice isWarning>{PURGE_UNAVAILABLE}</Notice>}
     </RequestDialog>
   );
 }

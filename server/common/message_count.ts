@@ -107,6 +107,9 @@ export function previewedOffsetsOf(changes: readonly OffsetMove[]): object[] {
   return changes.map(({ from, partition, to }) => ({ partition, from, offset: to }));
 }
 
+/** Why a purge can't be confirmed. {@link purgeBodyOf} would omit the unavailable partitions. */
+export const PURGE_UNAVAILABLE = "A partition of the queue is unavailable: try again later.";
+
 /** Says what a purge discards. */
 export function purgeText(queue: QueueCounts): string {
   return messageCountText(purgedCountOf(queue), "available or delayed message") +
