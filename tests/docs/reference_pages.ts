@@ -5,8 +5,7 @@
  * @module
  */
 
-import { pathOf, withSubcommands } from "../../cli/common/mod.ts";
-import { EXIT_STATUS, helpOf, programForDocuments } from "../../packaging/man_page.ts";
+import { EXIT_STATUS } from "../../packaging/man_page.ts";
 import { fillSections, renderSections } from "../../tools/reference/mod.ts";
 import { allMetrics } from "../helpers/all_metrics.ts";
 import { table } from "../../tools/reference/markdown.ts";
@@ -21,17 +20,15 @@ const DIRECTORY = "docs/reference/";
  * @throws {Error} if no page includes a section.
  */
 export async function stalePages(): Promise<Map<string, string>> {
-  const commands = withSubcommands(await programForDocuments())
-    .filter((command) => command.name() !== "help")
-    .map((command) => ({ path: pathOf(command), help: helpOf(command) }));
   const sections = {
-    ...renderSections({ ...await allMetrics(), commands, exitStatuses: EXIT_STATUS }),
+    ...renderSections({ ...await allMetrics(), exitStatuses: EXIT_STATUS }),
     "client": apiReference("client/mod.ts", "WalrusClient"),
     "testing": apiReference("client/testing.ts", "startWalrus"),
     "library": apiReference("mod.ts", "Walrus"),
     "kafka-responses": table(
       ["Case", "Kafka", "Walrus", "Reason"],
-      INTENDED.map(({ kafka, reason, request, walrus }) => [request, kafka, walrus, reason]),
+      INTENDED.filter(({ isNoticeable }) => isNoticeable)
+        .map(({ kafka, reason, request, walrus }) => [request, kafka, walrus, reason]),
     ),
   };
   const unused = new Set(Object.keys(sections));

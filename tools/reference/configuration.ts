@@ -1,11 +1,10 @@
 /**
- * Renders the flags of `walrus serve` and the settings of all scopes.
+ * Renders the settings of all scopes.
  *
  * @module
  */
 
 import { allSettings } from "../../cli/serve/all_settings.ts";
-import { makeServeCommand } from "../../cli/serve/serve_options.ts";
 import { defaultTextOf, flagOf, LONG_MAX } from "../../server/common/mod.ts";
 import { blocks, code, sentence, table, withCode } from "./markdown.ts";
 
@@ -22,7 +21,6 @@ export function settingSections(): Record<string, string> {
   );
   const isTopicDefault = ({ name }: Setting) => topicDefaults.has(name);
   return {
-    "flags": flagTable(),
     "kafka-differences": differenceTable(settings.filter((one) => !isTopicDefault(one))),
     "node-settings": describe(({ scope }) => scope === "node"),
     "cluster-settings": describe((one) => one.scope === "cluster" && !isTopicDefault(one)),
@@ -55,16 +53,6 @@ function differenceTable(settings: readonly Setting[]): string {
     ]];
   });
   return table(["Setting", "Kafka's default", "Default here", "Difference"], rows);
-}
-
-function flagTable(): string {
-  const rows = makeServeCommand().options.map((option) => [
-    code(option.flags),
-    option.defaultValue === undefined ? "" : code(`${option.defaultValue}`),
-    sentence(option.description) +
-    (option.argChoices ? ` One of ${option.argChoices.map(code).join(", ")}.` : ""),
-  ]);
-  return table(["Flag", "Default", "Description"], rows);
 }
 
 function settingSection(setting: Setting): string {

@@ -12,7 +12,7 @@
 import type { LimitReport, MetricDescription } from "../../server/metrics/mod.ts";
 import { settingSections } from "./configuration.ts";
 import { errorTable } from "./errors.ts";
-import { httpSections } from "./http_api.ts";
+import { routeTables } from "./http_api.ts";
 import { code, sentence, table } from "./markdown.ts";
 import { APIS } from "../../server/protocols/kafka/frames.ts";
 
@@ -20,8 +20,6 @@ import { APIS } from "../../server/protocols/kafka/frames.ts";
 export interface ReferenceInputs {
   readonly metrics: readonly MetricDescription[];
   readonly limits: readonly LimitReport[];
-  /** Each command's full name, such as `walrus cli put`, and its `--help` output. */
-  readonly commands: readonly { readonly path: string; readonly help: string }[];
   readonly exitStatuses: readonly (readonly [status: string, meaning: string])[];
 }
 
@@ -31,8 +29,7 @@ const SECTION = /^(<!-- Generated: ([a-z-]+)\..*-->)$[^]*?^(<!-- End of generate
 export function renderSections(inputs: ReferenceInputs): Record<string, string> {
   return {
     ...settingSections(),
-    ...httpSections(),
-    "commands": inputs.commands.map(commandSection).join("\n\n"),
+    "http-routes": routeTables(),
     "exit-statuses": table(["Status", "Meaning"], inputs.exitStatuses),
     "errors": errorTable(),
     "kafka-apis": kafkaApiTable(),
@@ -50,11 +47,6 @@ export function fillSections(page: string, sections: Readonly<Record<string, str
     if (sections[name] === undefined) throw new Error(`Unknown generated section "${name}".`);
     return [start, sections[name], end].join("\n\n");
   });
-}
-
-function commandSection({ help, path }: ReferenceInputs["commands"][number]): string {
-  const level = path.split(" ").length > 2 ? "###" : "##";
-  return `${level} ${path}\n\n\`\`\`text\n${help}\n\`\`\``;
 }
 
 function kafkaApiTable(): string {

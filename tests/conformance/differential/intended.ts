@@ -1,6 +1,6 @@
 /**
  * The intended differences from Kafka's responses. Any other difference fails the test.
- * `deno task reference` copies the list to docs/reference/kafka-compatibility.md.
+ * `deno task reference` copies the noticeable ones to docs/reference/kafka-compatibility.md.
  *
  * @module
  */
@@ -14,6 +14,8 @@ export interface Intended {
   readonly kafka: string;
   readonly walrus: string;
   readonly reason: string;
+  /** Whether an application that uses a client library may notice it. */
+  readonly isNoticeable?: true;
   readonly matches?: Matcher;
   /**
    * Whether the states diverge although the responses are equal. `summary` is "API version
@@ -82,6 +84,7 @@ function hasWrongEpoch({ known, request: { producerEpoch } }: RequestContext): b
 /** It shifts all later offsets, so `sequence.ts` detects its cause and ends the sequence. */
 export const UNUSED_PARTITION: Intended = {
   request: "A transaction ends without a message in one of its partitions",
+  isNoticeable: true,
   kafka: "Writes a marker there",
   walrus: "Uses no offset there",
   reason: "No consumer needs that marker.",
@@ -90,6 +93,7 @@ export const UNUSED_PARTITION: Intended = {
 /** `sequence.ts` repeats such a fetch after that time, and then requires Kafka's value. */
 export const STALE_WATERMARK: Intended = {
   request: "Fetch from a node other than the leader, while there is more to read",
+  isNoticeable: true,
   kafka: "Rejects it, or reports the follower's watermark",
   walrus: "May respond with the leader's watermark of up to 250 ms ago, but never with a lag of 0",
   reason: "A replay would otherwise ask the leader with each fetch.",
@@ -118,6 +122,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "ListOffsets by time, near a transaction marker",
+    isNoticeable: true,
     kafka: "May return the marker",
     walrus: "Returns only messages",
     reason: "A consumer can't read a marker.",
@@ -128,6 +133,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "ListOffsets for the largest timestamp, after DeleteRecords",
+    isNoticeable: true,
     kafka: "May return a deleted message",
     walrus: "Returns a retained one",
     reason: "A consumer can't read the other.",
@@ -149,6 +155,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "DescribeProducers: the last timestamp",
+    isNoticeable: true,
     kafka: "That of the last message",
     walrus: "The time of the last append",
     reason: "Producers expire by the node's clock.",
@@ -174,6 +181,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "A segment limit or a duration of 0 or -1",
+    isNoticeable: true,
     kafka: "`INVALID_CONFIG`",
     walrus: "May accept it",
     reason: "See the ranges in [Configuration](configuration.md).",
@@ -224,6 +232,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "A commit of a negative offset other than -2",
+    isNoticeable: true,
     kafka: "Stores it",
     walrus: "Deletes the committed offset",
     reason: "OffsetFetch then returns -1, so a consumer starts at the same position.",
@@ -274,6 +283,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "A member's heartbeat or commit for a missing group",
+    isNoticeable: true,
     kafka: "`GROUP_ID_NOT_FOUND`",
     walrus: "`UNKNOWN_MEMBER_ID` or `ILLEGAL_GENERATION`",
     reason: "The consumer rejoins instead of failing. An empty group is dropped after a minute.",
@@ -323,6 +333,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "A static KIP-848 member stops before it has revoked a partition",
+    isNoticeable: true,
     kafka: "May keep it for that member",
     walrus: "Assigns it to its next owner",
     reason: "The member no longer consumes it.",
@@ -355,6 +366,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "A KIP-848 member joins a classic group whose sticky assignments have user data",
+    isNoticeable: true,
     kafka: "`GROUP_ID_NOT_FOUND`",
     walrus: "Converts the group",
     reason: "librdkafka adds such data, but doesn't need it.",
@@ -548,6 +560,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "EndTxn commits with the epoch before an abort",
+    isNoticeable: true,
     kafka: "`INVALID_TXN_STATE`",
     walrus: "`PRODUCER_FENCED`",
     reason: "After a transaction timeout, Kafka Streams recovers only from this error.",
@@ -596,6 +609,7 @@ export const INTENDED: readonly Intended[] = [
   {
     request:
       "A transactional batch follows one that was rejected for its epoch or its transaction's state, or was never sent",
+    isNoticeable: true,
     kafka: "`OUT_OF_ORDER_SEQUENCE_NUMBER`",
     walrus:
       "Appends it, if it is the next one or the producer's [first](../internals/replication.md#the-first-batch)",
@@ -617,6 +631,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "TxnOffsetCommit before KIP-890, without an AddOffsetsToTxn for its group",
+    isNoticeable: true,
     kafka: "`INVALID_TXN_STATE`, unless an added group has the same coordinator partition",
     walrus: "The same, with one such partition. Accepts it if the transaction began before a " +
       "coordinator failover",
@@ -635,6 +650,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "An ACL that denies, or names a host",
+    isNoticeable: true,
     kafka: "Stores it",
     walrus: "`INVALID_REQUEST`",
     reason: "See [authentication](../guides/authentication.md#differences-from-kafka).",
@@ -687,6 +703,7 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     request: "A group with an empty id",
+    isNoticeable: true,
     kafka: "Can have offsets",
     walrus: "`INVALID_GROUP_ID`",
     reason: "Kafka has deprecated it (KIP-289).",
