@@ -75,7 +75,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/disks.md#corrupt-data", readErrorProblems(all)],
     ["runbooks/nodes.md#under-replicated-segments", replicaProblems(view)],
     ["runbooks/mirrors.md#mirror-lag", mirrorProblems(all)],
-    ["upgrade.md#catching-up", showsEffects ? catchUpProblems(queriedNode, others) : []],
+    ["restart.md#catching-up", showsEffects ? catchUpProblems(queriedNode, others) : []],
     [
       "runbooks/nodes.md#misplaced-replicas",
       misplacementProblems(view.misplaced.zone, "spread over too few zones"),
@@ -94,7 +94,7 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["runbooks/load.md#near-limit", limitProblems(all)],
     ["runbooks/nodes.md#node-down", all.flatMap(yieldProblems)],
     ["sizing.md", all.flatMap(saturationProblems)],
-    ["upgrade.md#add-a-node", all.flatMap(rebalanceProblems)],
+    ["scaling.md#rebalancing", all.flatMap(rebalanceProblems)],
     ["retention.md#compaction", all.flatMap(compactionProblems)],
     ["backup.md#tiered-storage", all.flatMap(tieredStorageProblems)],
     ["runbooks/queues.md#queue-blocked", all.flatMap(queueProblems)],
@@ -238,7 +238,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
         severity: "warning",
         text:
           `node ${id} is ${state}: it still leads ${leaderCount} partitions and has ${replicaCount} replicas`,
-        runbook: "upgrade.md#add-a-node",
+        runbook: "scaling.md#remove-a-node",
         advice:
           "Wait while they move to other nodes. The node leaves the cluster when it is empty" +
           (isLive || isDeclaredLost
@@ -251,7 +251,7 @@ export function nodeProblems(nodes: readonly NodeReport[], queriedId: number): C
       problems.push({
         severity: "warning",
         text: `node ${id} is still catching up with the metadata log`,
-        runbook: "upgrade.md#add-a-node",
+        runbook: "scaling.md#add-a-node",
         advice: "Wait until it is a voter before you stop another node",
       });
     }
@@ -434,7 +434,7 @@ export function singleReplicaProblems(
     text: isAlone
       ? "the cluster has one node, so each message has only one copy"
       : `${partitionsText(unreplicated)}: each message has only one copy`,
-    runbook: isAlone ? "upgrade.md#add-a-node" : "upgrade.md#change-the-replication-factor",
+    runbook: isAlone ? "scaling.md#add-a-node" : "scaling.md#change-the-replication-factor",
     advice: "If a disk fails, only a backup can recover its messages. " +
       (isAlone ? "To replicate them, add nodes" : "To replicate them, run: " +
         suggestCommand("walrus cli topics replication", ["TOPIC", Math.min(3, nodeCount)])),

@@ -24,7 +24,9 @@ export const SESSIONS: readonly Session[] = [
   {
     pages: [
       LOCAL_CLUSTER,
+      "docs/operating/restart.md",
       "docs/operating/upgrade.md",
+      "docs/operating/scaling.md",
       "docs/operating/systemd.md",
       "docs/operating/security.md",
       "docs/operating/restore.md",
@@ -51,6 +53,7 @@ export const SESSIONS: readonly Session[] = [
 /** Sessions that run `walrus` from source. `guides_test.ts` runs them. */
 export const GUIDE_SESSIONS: readonly Session[] = [
   { pages: ["docs/guides/http.md"], needs: ["curl"] },
+  { pages: ["docs/guides/lookups.md"], needs: ["curl"] },
   { pages: ["docs/guides/queues.md"], needs: ["curl"] },
   { pages: ["docs/guides/workers.md"], needs: ["curl", "python3"] },
   { pages: ["docs/guides/load-and-export.md"] },

@@ -76,7 +76,7 @@ function followRow(
 /** Returns the page's command that starts with `start`. */
 function commandOf(start: string): string {
   return blocksIn(PAGE).flatMap(({ text }) => text.split("\n"))
-    .find((line) => line.startsWith(start))!.replace(/git\+\S+/, FILE_URL);
+    .find((line) => line.startsWith(start))!.replace(/git\+[^\s"]+/, FILE_URL);
 }
 
 /** Starts a node, stores a message and reads it, and stops the process that started the node. */

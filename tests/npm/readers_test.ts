@@ -15,7 +15,7 @@ import { startTestNode } from "../helpers/test_node.ts";
 import { blocksIn, Project } from "./project.ts";
 
 const LIBRARIES = "rxjs@7.8.2 p-map@7.0.3";
-const BLOCKS = blocksIn("docs/guides/consumers.md");
+const BLOCKS = blocksIn("docs/guides/iterators.md");
 const RUNTIMES = { Node: "node", Deno: `${Deno.execPath()} run -q -A` } as const;
 const IDS = Array.from({ length: 40 }, (_, id) => id);
 /** For the ending `trim`: the reader is at the first offset, and the log starts at the second. */

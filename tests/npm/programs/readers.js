@@ -73,7 +73,7 @@ async function open({ name, reader, ending, isNaive }, isManual) {
 }
 
 /**
- * The ways to consume, as docs/guides/consumers.md spells them. `work(item)` processes one item.
+ * The ways to consume, as the guides spell them. `work(item)` processes one item.
  * `left` aborts when the program is to leave its loop.
  */
 const WAYS = {
