@@ -26,7 +26,7 @@ import {
 import { realLogFiles } from "../helpers/real_logs.ts";
 
 const LOG = realLogFiles().find((path) => path.includes("OpenSSH")) ??
-  new URL("../../docs/reference/client.md", import.meta.url);
+  new URL("../../docs/reference/kafka-compatibility.md", import.meta.url);
 const ORDERS = 3000;
 /** Order `n` has a timestamp `n` minutes after this one. */
 const FIRST_MS = (Math.floor(Date.now() / 60_000) - ORDERS) * 60_000;
