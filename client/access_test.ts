@@ -2,8 +2,8 @@ import { deepStrictEqual, match, rejects } from "node:assert/strict";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { WalrusClient } from "./client.ts";
-import type { ClientOptions } from "./client_options.ts";
-import { ConnectError, InvalidRequestError } from "./errors.ts";
+import type { ClientOptions } from "./transport/client_options.ts";
+import { ConnectError, InvalidRequestError } from "./common/errors.ts";
 import { Bench } from "../tests/helpers/client/client_bench.ts";
 import { LONG_TIMEOUT } from "../tests/helpers/client/mod.ts";
 

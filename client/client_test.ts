@@ -13,7 +13,7 @@ import {
   ServerError,
   UnavailableError,
   UnknownTopicError,
-} from "./errors.ts";
+} from "./common/errors.ts";
 import { Bench, TIMEOUT_MS } from "../tests/helpers/client/client_bench.ts";
 import { FakeNode, LONG_TIMEOUT } from "../tests/helpers/client/mod.ts";
 

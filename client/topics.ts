@@ -4,14 +4,14 @@
  * @module
  */
 
-import { apiPath } from "./api_path.ts";
-import type { TopicOptions } from "./client_options.ts";
-import { ForbiddenError, ServerError, UnknownTopicError } from "./errors.ts";
-import type { HttpRequest } from "./http_transport.ts";
-import { bytesOf, invalidTopicError } from "./message.ts";
+import { apiPath } from "./common/api_path.ts";
+import type { TopicOptions } from "./transport/client_options.ts";
+import { ForbiddenError, ServerError, UnknownTopicError } from "./common/errors.ts";
+import type { HttpRequest } from "./transport/http_transport.ts";
+import { bytesOf, invalidTopicError } from "./common/message.ts";
 import { isTopicName } from "../wire/mod.ts";
-import { messageOfJson, ReceivedMessage } from "./received_message.ts";
-import type { Bytes } from "./message_types.ts";
+import { messageOfJson, ReceivedMessage } from "./common/received_message.ts";
+import type { Bytes } from "./common/message_types.ts";
 
 /** The changes of `alterTopic()`. Everything else stays as it is. */
 export interface TopicChanges {

@@ -35,7 +35,7 @@ import { TransactionsPage } from "./transactions/mod.ts";
 import { UserPage, UsersPage } from "./users/mod.ts";
 import { Empty, linkTo, Loading, useListener, useRoute } from "./ui/mod.ts";
 import { ClientsPage } from "./clients/mod.ts";
-import { isPlainSegment } from "../client/api_path.ts";
+import { isPlainSegment } from "../client/common/api_path.ts";
 
 const CLUSTER_REFRESH_MS = 5000;
 /** The session is polled because a superuser may change the user's ACLs or close the session. */

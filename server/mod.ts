@@ -6,14 +6,14 @@
  *
  * | layer | responsibility |
  * | ----- | -------------- |
- * | `start_node.ts`, `node.ts`, `services.ts`, `wiring/` | life cycle and wiring |
+ * | `node/` | life cycle and wiring |
  * | `protocols/` | Kafka, HTTP and text sessions: bytes to broker calls and back |
  * | `auth/` | authentication, ACLs and the audit log, as a wrapper around the broker |
  * | `broker/` | the typed, protocol-independent interface for clients |
  * | `reports/` | status reports, and the findings of `walrus cli check` |
- * | `features/` | groups, transactions, queues, backup and compaction |
+ * | `features/` | groups, transactions, queues, search, backup, compaction and mirrors |
  * | `cluster/` | membership, placement, repair and rollback detection |
- * | `partitions/` | appends, fetches and long polls, routed to the partition leader |
+ * | `controller/` | appends, fetches and long polls, routed to the partition leader |
  * | `replication/` | segments: leader, followers, fencing and recovery |
  * | `metadata/` | the Raft state machine: nodes, topics, segments and users |
  * | `schemas/` | decoding and encoding with a schema registry |
@@ -27,7 +27,6 @@ export * from "./common/config.ts";
 export * from "./common/errors.ts";
 export { IDENTITY_FILES } from "./cluster/membership/identity.ts";
 export { loadHttpCode } from "./protocols/http/mod.ts";
-export { startNode } from "./start_node.ts";
+export * from "./node/mod.ts";
 export { Passwords } from "./common/passwords.ts";
 export type { SegmentEvent, SegmentEvents } from "./replication/segment/segment_events.ts";
-export type { Node, NodeWorld } from "./types.ts";

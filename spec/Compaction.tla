@@ -173,7 +173,7 @@ ProposeSwap ==
         /\ swap' = [run.new EXCEPT !.segment.replicas = holders]
   /\ UNCHANGED <<log, meta, lag, held, run, others, consumer, now>>
 
-\* See server/metadata/rewrites.ts. The run continues only if its swap is applied.
+\* See server/metadata/compaction/rewrites.ts. The run continues only if its swap is applied.
 CommitSwap ==
   /\ swap.exists /\ swap' = None
   /\ LET new == swap.segment

@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { checkProducedBatch, readMessages } from "../server/records/mod.ts";
 import { crc32cByTables } from "../storage/mod.ts";
 import { encodeBatch as encodeByServer, producedBatch } from "./helpers/records/mod.ts";
-import { recordOf } from "../client/message.ts";
-import { decodeBatches } from "../client/record_batch.ts";
+import { recordOf } from "../client/common/message.ts";
+import { decodeBatches } from "../client/common/record_batch.ts";
 import { RecordWriter } from "../wire/record_writer.ts";
 import { ReceivedMessage } from "../client/mod.ts";
 

@@ -16,7 +16,7 @@ async function secondCopyOf(path: string): Promise<Record<string, ErrorClass>> {
 Deno.test("instanceof gives the same answers for the errors of a second copy", async () => {
   const first = errorClassesOf({ ...client, ...library });
   const second = {
-    ...await secondCopyOf("../client/errors.ts"),
+    ...await secondCopyOf("../client/common/errors.ts"),
     ...await secondCopyOf("../storage/common/errors.ts"),
     DiskError: library.DiskError,
   } as typeof first;

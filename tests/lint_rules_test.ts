@@ -242,7 +242,7 @@ Deno.test("Lint rules allow a listed back reference only as a named type import"
   const cyclesWith = (names: string) =>
     checkImportCycles([
       { path: "server/metadata/state.ts", text: 'import { applyFold } from "./folds.ts";' },
-      { path: "server/metadata/folds.ts", text: `import { ${names} } from "./state.ts";` },
+      { path: "server/metadata/backup/folds.ts", text: `import { ${names} } from "./state.ts";` },
     ]).length;
   assert.equal(cyclesWith("type MetadataState"), 0);
   assert.equal(cyclesWith("MetadataState"), 1);

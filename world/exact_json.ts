@@ -117,3 +117,21 @@ export function repeatedNameIn(json: string, opaque?: string): string | null {
   }
   return null;
 }
+
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const OPENING_BRACKET = 0x5b;
+const OPENING_BRACE = 0x7b;
+
+/** Whether the JSON has more than `valuesMax` values. Counts commas, arrays and objects. */
+export function hasMoreValues(json: string, valuesMax: number): boolean {
+  let values = 0;
+  for (let at = 0; at < json.length; at++) {
+    const character = json.charCodeAt(at);
+    if (character === QUOTE) at = endOfString(json, at);
+    else if (character === COMMA || character === OPENING_BRACKET || character === OPENING_BRACE) {
+      if (++values > valuesMax) return true;
+    }
+  }
+  return false;
+}

@@ -46,3 +46,4 @@ export * from "./until_returned.ts";
 export * from "./well_formed.ts";
 export * from "./world.ts";
 export type * from "./http.ts";
+export * from "./utf8.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { TokenSource } from "../../client/token_source.ts";
+import type { TokenSource } from "../../client/transport/token_source.ts";
 import type { Connection } from "../../world/mod.ts";
 
 const PREFIX_BYTES = 4;

@@ -5,7 +5,7 @@
  */
 
 import { CommanderError } from "commander";
-import { ClientError, OutcomeUnknownError } from "../../client/errors.ts";
+import { ClientError, OutcomeUnknownError } from "../../client/common/errors.ts";
 import { DiskError, errorMessage, NetworkError, printableText } from "../../world/mod.ts";
 
 /** Exit codes of all commands. They are documented, and scripts depend on them. */

@@ -1,5 +1,5 @@
 import { strictEqual } from "node:assert/strict";
-import { RequestTimeoutError } from "../../client/errors.ts";
+import { RequestTimeoutError } from "../../client/common/errors.ts";
 import { formatAddress } from "../../world/mod.ts";
 import { describeError } from "./exit.ts";
 import { OWNER_SOCKET_ADDRESS, OWNER_SOCKET_NAME } from "./owner_socket.ts";

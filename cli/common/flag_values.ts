@@ -6,7 +6,7 @@
  */
 
 import { InvalidArgumentError, Option } from "commander";
-import { parseEndpoints } from "../../client/addresses.ts";
+import { parseEndpoints } from "../../client/transport/addresses.ts";
 import { amountOf } from "../../server/common/setting_units.ts";
 import { type Address, parseAddress } from "../../world/mod.ts";
 

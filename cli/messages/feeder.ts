@@ -4,7 +4,7 @@
  * @module
  */
 
-import { ServerError, UnavailableError } from "../../client/errors.ts";
+import { ServerError, UnavailableError } from "../../client/common/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { MAX_FRAME_BYTES_DEFAULT } from "../../wire/mod.ts";
 import { concatBytes, LineReader, untilAborted } from "../../world/mod.ts";

@@ -4,10 +4,10 @@
  * @module
  */
 
-import { apiPath } from "../../client/api_path.ts";
-import { ServerError } from "../../client/errors.ts";
+import { apiPath } from "../../client/common/api_path.ts";
+import { ServerError } from "../../client/common/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import { messageOfJson } from "../../client/received_message.ts";
+import { messageOfJson } from "../../client/common/received_message.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import type { KeyPage, Message, TopicDetails } from "../../server/protocols/http/api.ts";
 import { EXIT, FailureError, FailureWithStepsError } from "../common/mod.ts";

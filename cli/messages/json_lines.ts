@@ -1,5 +1,5 @@
 /**
- * Parses the lines of `put --json`. `client/json_line_writer.ts` defines their format.
+ * Parses the lines of `put --json`. `client/common/json_line_writer.ts` defines their format.
  *
  * @module
  */

@@ -9,15 +9,15 @@
  * @module
  */
 
-import { BatchSender, type BatchSenderDeps } from "../../client/batch_sender.ts";
-import { validateHeaders } from "../../client/message.ts";
-import type { PartitionProducerOptions } from "../../client/partition_producer.ts";
+import { BatchSender, type BatchSenderDeps } from "../../client/producer/batch_sender.ts";
+import { validateHeaders } from "../../client/common/message.ts";
+import type { PartitionProducerOptions } from "../../client/producer/partition_producer.ts";
 import {
   earlierCountsOf,
   initProducer,
   METADATA_AGE_MS_MAX,
   type ProducerInit,
-} from "../../client/producer.ts";
+} from "../../client/producer/producer.ts";
 import { MAX_FRAME_BYTES_DEFAULT, partitionOfKey } from "../../wire/mod.ts";
 import { recordBytesMax } from "../../wire/record_writer.ts";
 import { getInt32 } from "../../world/big_endian.ts";

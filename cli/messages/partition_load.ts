@@ -9,8 +9,8 @@ import {
   type PartitionProducerOptions,
   rejectsRecord,
   type Waiter,
-} from "../../client/partition_producer.ts";
-import type { NewRecord } from "../../client/message_types.ts";
+} from "../../client/producer/partition_producer.ts";
+import type { NewRecord } from "../../client/common/message_types.ts";
 import type { PartitionProgress } from "./progress_file.ts";
 import type { SearchedProgress } from "./unconfirmed_batches.ts";
 

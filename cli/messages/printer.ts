@@ -16,7 +16,7 @@
  */
 
 import { isUtf8 } from "node:buffer";
-import { writeJsonLine } from "../../client/json_line_writer.ts";
+import { writeJsonLine } from "../../client/common/json_line_writer.ts";
 import { OutputBuffer } from "../../world/mod.ts";
 import { FailureError, type Output } from "../common/mod.ts";
 import type { FormatFlags, Placeholder } from "../shell/message_format.ts";

@@ -6,13 +6,13 @@
  */
 
 import { gzipSync, zstdCompressSync } from "node:zlib";
-import { requireLastStableOffset } from "../../client/consumer.ts";
+import { requireLastStableOffset } from "../../client/consumer/consumer.ts";
 import { INTERNALS } from "../../client/internals.ts";
-import { OutcomeUnknownError } from "../../client/errors.ts";
-import type { HttpTransport } from "../../client/http_transport.ts";
+import { OutcomeUnknownError } from "../../client/common/errors.ts";
+import type { HttpTransport } from "../../client/transport/http_transport.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import { initProducer, type ProducerInit } from "../../client/producer.ts";
-import { retry, type RetryOptions } from "../../client/retry.ts";
+import { initProducer, type ProducerInit } from "../../client/producer/producer.ts";
+import { retry, type RetryOptions } from "../../client/transport/retry.ts";
 import { withRecords } from "../../wire/batch_header.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import { type Crc32c, crc32cByTables } from "../../storage/common/crc32c.ts";

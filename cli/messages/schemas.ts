@@ -4,7 +4,7 @@
  * @module
  */
 
-import { decodeJsonBytes } from "../../client/json_bytes.ts";
+import { decodeJsonBytes } from "../../client/common/json_bytes.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { fieldsOf, recordBytesMax } from "../../wire/record_writer.ts";
 import type * as api from "../../server/protocols/http/api.ts";

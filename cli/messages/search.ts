@@ -4,15 +4,15 @@
  * @module
  */
 
-import { queryText } from "../../client/api_path.ts";
+import { queryText } from "../../client/common/api_path.ts";
 import { INTERNALS } from "../../client/internals.ts";
-import { requireLastStableOffset } from "../../client/consumer.ts";
-import { OffsetOutOfRangeError } from "../../client/errors.ts";
-import { LoopErrors } from "../../client/loop_errors.ts";
+import { requireLastStableOffset } from "../../client/consumer/consumer.ts";
+import { OffsetOutOfRangeError } from "../../client/common/errors.ts";
+import { LoopErrors } from "../../client/calls/loop_errors.ts";
 import type { TailOptions, WalrusClient } from "../../client/mod.ts";
-import { messageOfJson } from "../../client/received_message.ts";
-import { settledOffsets, untilOf } from "../../client/settled_offsets.ts";
-import { startOffsetsOf } from "../../client/start_offsets.ts";
+import { messageOfJson } from "../../client/common/received_message.ts";
+import { settledOffsets, untilOf } from "../../client/consumer/settled_offsets.ts";
+import { startOffsetsOf } from "../../client/consumer/start_offsets.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import type { MessagePage } from "../../server/protocols/http/api.ts";
 import { pause } from "../shell/signals.ts";

@@ -6,9 +6,9 @@
 
 import { INTERNALS } from "../../client/internals.ts";
 import type { OffsetRange, TailOptions, WalrusClient } from "../../client/mod.ts";
-import { MessageCursor } from "../../client/record_batch.ts";
-import { settledOffsets } from "../../client/settled_offsets.ts";
-import { ranges } from "../../client/tail.ts";
+import { MessageCursor } from "../../client/common/record_batch.ts";
+import { settledOffsets } from "../../client/consumer/settled_offsets.ts";
+import { ranges } from "../../client/consumer/tail.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import { printableText } from "../../world/mod.ts";
 import { EXIT, FailureError, type Output, TIME_FORMS, UsageError } from "../common/mod.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { queryText } from "../../client/api_path.ts";
+import { queryText } from "../../client/common/api_path.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import type { MessagePage } from "../../server/protocols/http/api.ts";
 import { splitPartition } from "../../wire/mod.ts";

@@ -9,10 +9,10 @@
  * @module
  */
 
-import type { HttpResponse } from "../../client/http_connection.ts";
-import type { HttpTransport } from "../../client/http_transport.ts";
-import { ServerError } from "../../client/errors.ts";
-import type { ListedOffsets } from "../../client/consumer.ts";
+import type { HttpResponse } from "../../client/transport/http_connection.ts";
+import type { HttpTransport } from "../../client/transport/http_transport.ts";
+import { ServerError } from "../../client/common/errors.ts";
+import type { ListedOffsets } from "../../client/consumer/consumer.ts";
 import {
   BASE_SEQUENCE_AT,
   LENGTH_END,

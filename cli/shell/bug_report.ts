@@ -6,7 +6,7 @@
  */
 
 import type { Command } from "commander";
-import { ClientError } from "../../client/errors.ts";
+import { ClientError } from "../../client/common/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import type { Cluster, LocalNode } from "../../server/protocols/http/api.ts";
 import { counted } from "../../world/units.ts";

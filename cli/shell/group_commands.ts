@@ -5,7 +5,7 @@
  */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { apiPath } from "../../client/api_path.ts";
+import { apiPath } from "../../client/common/api_path.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import type { Group, GroupChanges, GroupDetails } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
@@ -25,7 +25,7 @@ import {
 } from "./parts.ts";
 import { counted, durationText, grouped } from "../../world/units.ts";
 import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
-import { ServerError } from "../../client/errors.ts";
+import { ServerError } from "../../client/common/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { mapConcurrently } from "../../server/common/concurrency.ts";
 import { durationOption } from "../common/mod.ts";

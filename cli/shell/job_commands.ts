@@ -5,14 +5,14 @@
  */
 
 import type { Command } from "commander";
-import { decodeJsonBytes } from "../../client/json_bytes.ts";
-import { REQUEST_JOBS_MAX } from "../../client/queue_requests.ts";
+import { decodeJsonBytes } from "../../client/common/json_bytes.ts";
+import { REQUEST_JOBS_MAX } from "../../client/queues/queue_requests.ts";
 import type { JobResults, Jobs } from "../../server/protocols/http/api.ts";
 import { durationOption, EXIT, FailureError, integerBetween } from "../common/mod.ts";
 import { alignedTable } from "./table.ts";
 import { type JsonFlag, printOk, printTable, shellCommand, type ShellDeps } from "./parts.ts";
 import { printable } from "./show.ts";
-import { apiPath, type Query } from "../../client/api_path.ts";
+import { apiPath, type Query } from "../../client/common/api_path.ts";
 
 /** Flags of `acquire`. Durations are in milliseconds. */
 interface AcquireFlags extends JsonFlag {

@@ -4,8 +4,8 @@
  * @module
  */
 
-import { apiPath } from "../../client/api_path.ts";
-import { ForbiddenError } from "../../client/errors.ts";
+import { apiPath } from "../../client/common/api_path.ts";
+import { ForbiddenError } from "../../client/common/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import type {
   Group,

@@ -6,7 +6,7 @@
  */
 
 import type { Command } from "commander";
-import { parseEndpoints } from "../../client/addresses.ts";
+import { parseEndpoints } from "../../client/transport/addresses.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import type { Session } from "../../server/protocols/http/api.ts";
 import { isLoopback, printableText } from "../../world/mod.ts";

@@ -50,7 +50,7 @@ import {
 } from "./parts.ts";
 import { counted, grouped } from "../../world/units.ts";
 import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
-import { redriveAll } from "../../client/redrive_all.ts";
+import { redriveAll } from "../../client/queues/redrive_all.ts";
 
 const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
 const ONE_REDRIVEN = { redriven: 1, deleted: 0, remaining: 0 };

@@ -19,7 +19,7 @@ import {
   topicName,
   type YesFlag,
 } from "./parts.ts";
-import { apiPath } from "../../client/api_path.ts";
+import { apiPath } from "../../client/common/api_path.ts";
 
 /** Creates the `replication` subcommand. */
 export function replicationCommand(deps: ShellDeps): Command {

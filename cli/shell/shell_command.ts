@@ -5,7 +5,7 @@
  */
 
 import type { Command } from "commander";
-import { ConnectError, ForbiddenError } from "../../client/errors.ts";
+import { ConnectError, ForbiddenError } from "../../client/common/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { type Address, errorMessage, printableText } from "../../world/mod.ts";
 import {

@@ -5,7 +5,7 @@
  */
 
 import type { Command } from "commander";
-import { ForbiddenError, UnknownTopicError } from "../../client/errors.ts";
+import { ForbiddenError, UnknownTopicError } from "../../client/common/errors.ts";
 import { INTERNALS } from "../../client/internals.ts";
 import type { TopicOptions, WalrusClient } from "../../client/mod.ts";
 import { compressionWarningOf } from "../../server/common/compression_warning.ts";

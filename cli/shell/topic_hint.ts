@@ -4,7 +4,7 @@
  * @module
  */
 
-import { UnknownTopicError } from "../../client/errors.ts";
+import { UnknownTopicError } from "../../client/common/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { FailureError, nearest } from "../common/mod.ts";
 import { listOf } from "./lists.ts";

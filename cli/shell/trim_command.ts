@@ -5,7 +5,7 @@
  */
 
 import { type Command, InvalidArgumentError } from "commander";
-import { isRetriable } from "../../client/http_transport.ts";
+import { isRetriable } from "../../client/transport/http_transport.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import { messageCountText, offsetsOf } from "../../server/common/message_count.ts";

@@ -41,7 +41,7 @@ import {
 } from "../../server/common/acls.ts";
 import { counted } from "../../world/units.ts";
 import { openFile } from "../common/input_file.ts";
-import { apiPath } from "../../client/api_path.ts";
+import { apiPath } from "../../client/common/api_path.ts";
 
 /** The flag value that removes a quota limit. */
 const NO_LIMIT = "none";

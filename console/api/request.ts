@@ -4,7 +4,7 @@
  * @module
  */
 
-import { apiPath as absoluteApiPath, type Query } from "../../client/api_path.ts";
+import { apiPath as absoluteApiPath, type Query } from "../../client/common/api_path.ts";
 import { errorMessage } from "../../world/printable.ts";
 
 /** Long enough to transfer the largest message over a slow link. */

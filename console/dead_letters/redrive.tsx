@@ -20,7 +20,7 @@ import {
 } from "../api/mod.ts";
 import { count, counted, Dialog, linkTo, Notice, RequestDialog, useShown } from "../ui/mod.ts";
 import { identityOf } from "../../server/common/message_count.ts";
-import { redriveAll } from "../../client/redrive_all.ts";
+import { redriveAll } from "../../client/queues/redrive_all.ts";
 
 const REFRESH_MS = 10_000;
 

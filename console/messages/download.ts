@@ -5,8 +5,8 @@
  */
 
 import { writeXlsxStream } from "hucre/xlsx";
-import { writeJsonLine } from "../../client/json_line_writer.ts";
-import { messageOfJson } from "../../client/received_message.ts";
+import { writeJsonLine } from "../../client/common/json_line_writer.ts";
+import { messageOfJson } from "../../client/common/received_message.ts";
 import { OutputBuffer } from "../../world/output_buffer.ts";
 import {
   apiPath,

@@ -6,7 +6,7 @@
 
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
-import type { MessagePosition } from "../../client/message_types.ts";
+import type { MessagePosition } from "../../client/common/message_types.ts";
 import { apiPath, type Bytes, type Message, request, usePolled } from "../api/mod.ts";
 import {
   Choice,

@@ -6,7 +6,7 @@
  */
 
 import { useState } from "preact/hooks";
-import { type Query, queryText } from "../../client/api_path.ts";
+import { type Query, queryText } from "../../client/common/api_path.ts";
 import { useListener } from "./hooks.ts";
 
 /** A parsed route. */

@@ -15,7 +15,7 @@ import { type SettingChanges, UnknownTopicError } from "../common/mod.ts";
 import { errorOf } from "../features/groups/mod.ts";
 import { GROUP_STATE } from "../features/groups/offsets/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
-import type { OrderedAppends } from "../partitions/mod.ts";
+import type { OrderedAppends } from "../controller/mod.ts";
 import {
   authorizedGroups,
   authorizedImports,

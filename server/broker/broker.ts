@@ -26,7 +26,7 @@ import type {
   PutWaiter,
   TimedOffset,
   ZoneFetch,
-} from "../partitions/mod.ts";
+} from "../controller/mod.ts";
 import type {
   ClientQuery,
   ClientsReport,

@@ -22,7 +22,7 @@ import {
   TOPIC_SETTINGS,
   type TopicInfo,
 } from "../metadata/mod.ts";
-import type { PartitionEnd } from "../partitions/mod.ts";
+import type { PartitionEnd } from "../controller/mod.ts";
 import { firstRetained } from "../replication/mod.ts";
 
 type End = Pick<PartitionEnd, "firstMessageMs" | "next" | "openBytes" | "segment">;

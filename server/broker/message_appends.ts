@@ -28,7 +28,7 @@ import {
   setSequenceHint,
 } from "../records/mod.ts";
 import { parsePartitionName, partitionName } from "../metadata/mod.ts";
-import { type OrderedAppends, ruleViolationOf } from "../partitions/mod.ts";
+import { type OrderedAppends, ruleViolationOf } from "../controller/mod.ts";
 import { problemWithHeaders } from "../features/queues/mod.ts";
 import type { Broker } from "./broker.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";

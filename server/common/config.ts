@@ -194,7 +194,7 @@ export interface NodeBounds {
   producersEveryBytes?: number;
   /**
    * An append above this size is sent before its predecessor commits
-   * (partitions/append/partition_queue.ts).
+   * (controller/append/partition_queue.ts).
    */
   earlyGroupBytes?: number;
   /** Retention of tombstones in the offsets topic, in milliseconds. */

@@ -177,7 +177,7 @@ export class OffsetOutOfRangeError extends Error {
 /** The offset belongs to a deleted topic, and a new topic has the same name. */
 export class TopicRecreatedError extends OffsetOutOfRangeError {
   constructor(topic: string) {
-    // Clients match on the prefix of this message (client/response_values.ts).
+    // Clients match on the prefix of this message (client/transport/response_values.ts).
     super(
       `topic re-created: topic ${topic} was deleted and created again, so its offsets restart at 0. ` +
         "Reset the consumer's offsets",
@@ -218,7 +218,7 @@ export class ChangedError extends RejectedError {
 export class PartitionRequiredError extends RejectedError {
   constructor(topic: string, partitions: number) {
     const lastPartition = partitions - 1;
-    // Clients match on the prefix of this message (client/response_values.ts).
+    // Clients match on the prefix of this message (client/transport/response_values.ts).
     super(
       `partition required: topic ${topic} has ${partitions} partitions; specify one from ${topic}/0 to ${topic}/${lastPartition}`,
     );
@@ -242,7 +242,7 @@ export class ForbiddenError extends Error {
 /**
  * The error codes, which are stable across nodes and versions. `number` is the code in an RPC
  * response. `words` is the message prefix, which clients of the text protocol match on
- * (client/response_values.ts).
+ * (client/transport/response_values.ts).
  */
 export const ERRORS = ([
   [32, "changed", "", ChangedError],

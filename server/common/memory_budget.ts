@@ -49,7 +49,7 @@ export const MEMORY_POOLS = {
    */
   largeMessages: { percent: 8, mibMax: Infinity },
   /**
-   * Committed ranges from the disk, peers and the bucket, with their indexes (`partitions/cache/`).
+   * Committed ranges from the disk, peers and the bucket, with their indexes (`controller/cache/`).
    */
   readCache: { percent: 8, mibMax: 176 },
   /** Idle buffers for appends. */

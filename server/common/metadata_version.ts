@@ -9,6 +9,6 @@ export const METADATA_FORMAT = 7;
 
 /**
  * The oldest metadata version that this build runs and writes. A node converts an older cluster to
- * it at startup (`server/conversion.ts`).
+ * it at startup (`server/node/conversion.ts`).
  */
 export const METADATA_FORMAT_MIN = 5;

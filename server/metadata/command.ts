@@ -45,8 +45,8 @@ import {
   u64,
   u8,
 } from "../../world/mod.ts";
-import { rangeSummary, unfoldedSegment } from "./folded_fields.ts";
-import { messageDigest, mirrorSpec, mirrorStop } from "./mirror_info.ts";
+import { rangeSummary, unfoldedSegment } from "./backup/folded_fields.ts";
+import { messageDigest, mirrorSpec, mirrorStop } from "./mirror/mirror_info.ts";
 
 export { METADATA_FORMAT, METADATA_FORMAT_MIN };
 

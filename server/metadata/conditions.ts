@@ -16,10 +16,10 @@ import {
 } from "../common/mod.ts";
 import type { Command } from "./command.ts";
 import type { TopicInfo } from "./partition_info.ts";
-import type { QueueInfo } from "./queues.ts";
+import type { QueueInfo } from "./queues/queues.ts";
 import type { MetadataState } from "./state.ts";
 import type { TopicIds } from "./topic_id.ts";
-import { ANONYMOUS, EVERYONE, type UserTable, withoutAcls } from "./users.ts";
+import { ANONYMOUS, EVERYONE, type UserTable, withoutAcls } from "./users/users.ts";
 
 /** What must hold when a command is applied. `expected` refers to `object`. */
 export interface Condition extends Expecting {

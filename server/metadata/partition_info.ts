@@ -6,8 +6,8 @@
 
 import type { FsyncPolicy } from "../../storage/common/mod.ts";
 import type { Counts, SettingValues } from "../common/mod.ts";
-import type { SegmentSize } from "./folded_fields.ts";
-import type { RecopyInfo, TopicMirror } from "./mirror_info.ts";
+import type { SegmentSize } from "./backup/folded_fields.ts";
+import type { RecopyInfo, TopicMirror } from "./mirror/mirror_info.ts";
 
 /** One segment of a partition. */
 export interface SegmentInfo {

@@ -43,7 +43,7 @@ import {
   readFormat,
   topicSettings,
 } from "./command.ts";
-import { segmentSize } from "./folded_fields.ts";
+import { segmentSize } from "./backup/folded_fields.ts";
 import type {
   AbortedIn,
   CompactionInfo,
@@ -55,22 +55,22 @@ import type {
   TopicInfo,
 } from "./partition_info.ts";
 import { partitionName } from "./partition_name.ts";
-import { NEVER_COMPACTED } from "./rewrites.ts";
+import { NEVER_COMPACTED } from "./compaction/rewrites.ts";
 import { MetadataState, NO_ABORTED_TRANSACTIONS } from "./state.ts";
 import { estimatedSnapshotBytes } from "./snapshot_size.ts";
 import { StateCapture } from "./state_capture.ts";
-import type { QueueInfo, QueueSettingsInfo } from "./queues.ts";
-import type { BackupHistory } from "./backup_history.ts";
-import type { DeletedQueue } from "./deleted_queues.ts";
-import type { UserInfo } from "./users.ts";
+import type { QueueInfo, QueueSettingsInfo } from "./queues/queues.ts";
+import type { BackupHistory } from "./backup/backup_history.ts";
+import type { DeletedQueue } from "./queues/deleted_queues.ts";
+import type { UserInfo } from "./users/users.ts";
 import {
   type FormerSource,
   type MirrorInfo,
   mirrorSpec,
   recopyInfo,
   topicMirror,
-} from "./mirror_info.ts";
-import { TRACKED_ACLS_FORMAT } from "./mirror_acls.ts";
+} from "./mirror/mirror_info.ts";
+import { TRACKED_ACLS_FORMAT } from "./mirror/mirror_acls.ts";
 
 const STATE_OPEN = 0;
 const STATE_SEALING = 1;

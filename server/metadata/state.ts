@@ -18,7 +18,11 @@ import {
 import { SEGMENT_NUMBER_MAX } from "./segment_numbers.ts";
 import { unreachable } from "../../world/mod.ts";
 import { Shares } from "../quotas/shares.ts";
-import { applyBackupCommand, type BackupHistory, NEW_BACKUP_HISTORY } from "./backup_history.ts";
+import {
+  applyBackupCommand,
+  type BackupHistory,
+  NEW_BACKUP_HISTORY,
+} from "./backup/backup_history.ts";
 import {
   type Command,
   type CommandOf,
@@ -38,9 +42,9 @@ import {
   topicDefaultsOf,
 } from "./cluster_settings.ts";
 import { withEpochStart } from "./leader_epochs.ts";
-import { inheritBackupSetting } from "./dead_letter_topics.ts";
-import { applyFold } from "./folds.ts";
-import { applyImport } from "./imports.ts";
+import { inheritBackupSetting } from "./queues/dead_letter_topics.ts";
+import { applyFold } from "./backup/folds.ts";
+import { applyImport } from "./backup/imports.ts";
 import { otherDiskText, removedText } from "./node_rejections.ts";
 import {
   type LeaderCounts,
@@ -52,17 +56,17 @@ import {
 } from "./partition_info.ts";
 import { isInternal, partitionName, topicOfPartition } from "./partition_name.ts";
 import { applyReassignment, clearAssignmentsTo } from "./reassignments.ts";
-import { applyRewrite, isPassed, NEVER_COMPACTED } from "./rewrites.ts";
-import { isMostlyState } from "./queue_state_bytes.ts";
+import { applyRewrite, isPassed, NEVER_COMPACTED } from "./compaction/rewrites.ts";
+import { isMostlyState } from "./queues/queue_state_bytes.ts";
 import { applyRotation, FIRST_SECRET, type SecretState } from "./secret_state.ts";
-import { QueueTable } from "./queues.ts";
-import { applyStored, isOffloaded } from "./stored.ts";
+import { QueueTable } from "./queues/queues.ts";
+import { applyStored, isOffloaded } from "./backup/stored.ts";
 import { retentionIn } from "./topic_settings.ts";
-import { UserTable } from "./users.ts";
+import { UserTable } from "./users/users.ts";
 import { formatMaxOf, raiseFormat, tooOldText } from "./versions.ts";
-import { applySalvage } from "./salvage.ts";
-import type { FormerSource, MirrorInfo } from "./mirror_info.ts";
-import { applyMirrorCommand } from "./mirrors.ts";
+import { applySalvage } from "./compaction/salvage.ts";
+import type { FormerSource, MirrorInfo } from "./mirror/mirror_info.ts";
+import { applyMirrorCommand } from "./mirror/mirrors.ts";
 
 export * from "./partition_info.ts";
 export * from "./segment_lookup.ts";

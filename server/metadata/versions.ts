@@ -9,12 +9,12 @@
 
 import { EXACT_ACLS_FORMAT, RejectedError } from "../common/mod.ts";
 import { METADATA_FORMAT_MIN, type NodeInfo, validateFormat } from "./command.ts";
-import { retainPublicAcls, upgradeAcls } from "./acl_formats.ts";
-import type { MirrorInfo } from "./mirror_info.ts";
+import { retainPublicAcls, upgradeAcls } from "./users/acl_formats.ts";
+import type { MirrorInfo } from "./mirror/mirror_info.ts";
 import type { Change } from "./outcome.ts";
 import type { TopicInfo } from "./partition_info.ts";
-import { promoteAcls } from "./mirror_acls_v3.ts";
-import type { UserTable } from "./users.ts";
+import { promoteAcls } from "./mirror/mirror_acls_v3.ts";
+import type { UserTable } from "./users/users.ts";
 
 /** The part of the metadata state that versions depend on. */
 export interface VersionedState {

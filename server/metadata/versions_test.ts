@@ -8,7 +8,7 @@ import {
   METADATA_FORMAT_MIN,
 } from "./command.ts";
 import { MetadataMachine } from "./machine.ts";
-import { FIRST_COPY_CODE } from "./mirror_info.ts";
+import { FIRST_COPY_CODE } from "./mirror/mirror_info.ts";
 import { MetadataState } from "./state.ts";
 import { requireFormat } from "./versions.ts";
 

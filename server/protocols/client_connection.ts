@@ -24,7 +24,7 @@ import {
   sleep,
 } from "../../world/mod.ts";
 import { type Claimant, type ClientWork, type Holder, UnavailableError } from "../common/mod.ts";
-import { Flow } from "../partitions/mod.ts";
+import { Flow } from "../controller/mod.ts";
 import type { UserQuotas } from "../quotas/mod.ts";
 import { ClientMeter } from "./client_meter.ts";
 import type { ClientTable } from "../reports/mod.ts";

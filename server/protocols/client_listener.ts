@@ -366,7 +366,7 @@ export class ClientListener {
     };
     const session = new DetectedSession(client, { ...this.#deps, onBroken });
     if (isFull) {
-      // Clients recognize `unavailable` and fail over to another node (client/errors.ts).
+      // Clients recognize `unavailable` and fail over to another node (client/common/errors.ts).
       const reason = `this node has reached its limit of ${this.#connectionsMax} connections`;
       this.#log("warn", "connection limit reached; rejecting new clients", {
         connections: this.#connectionsMax,

@@ -6,7 +6,7 @@
 
 import { hostOf } from "../../world/mod.ts";
 import type { Access } from "../auth/mod.ts";
-import type { OrderedAppends } from "../partitions/mod.ts";
+import type { OrderedAppends } from "../controller/mod.ts";
 import { recordCountOf } from "../records/mod.ts";
 import {
   CLIENT_TEXT_CHARS_MAX,

@@ -28,7 +28,7 @@ import {
   UnavailableError,
   URGENT_CLASSES,
 } from "../common/mod.ts";
-import type { PollMemory } from "../partitions/mod.ts";
+import type { PollMemory } from "../controller/mod.ts";
 import { largestDecompressedBytes } from "../records/mod.ts";
 import type { Taken, TakeRequest } from "../features/queues/mod.ts";
 import { sizeOf } from "../features/compaction/key_lookup/mod.ts";

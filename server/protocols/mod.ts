@@ -3,7 +3,7 @@
  * protocol is detected from a connection's first bytes. A session for that protocol then translates
  * between bytes and broker calls.
  *
- * The sessions are in `text/`, `kafka/` and `http/`, which depend on this module. `server/node.ts`
+ * The sessions are in `text/`, `kafka/` and `http/`, which depend on this module. `server/node/node.ts`
  * wires them in.
  *
  * @module

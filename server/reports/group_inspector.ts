@@ -14,7 +14,7 @@ import {
 import type { NodeContext } from "../features/mod.ts";
 import type { RebalanceEvent } from "../features/groups/mod.ts";
 import { logStartOffsetOf, partitionName } from "../metadata/mod.ts";
-import { findNextMessage, TransactionRouter } from "../partitions/mod.ts";
+import { findNextMessage, TransactionRouter } from "../controller/mod.ts";
 import type { ConsumerHistory } from "./consumer_history.ts";
 import { type OffsetHolder, offsetHolders } from "./transactions_report.ts";
 import type { TransactionCalls } from "../features/transactions/mod.ts";

@@ -15,7 +15,7 @@ import {
   type StoredGroup,
   type StoredOffset,
 } from "../features/groups/offsets/mod.ts";
-import { findEndOffsets } from "../partitions/mod.ts";
+import { findEndOffsets } from "../controller/mod.ts";
 import type { SampledGroup } from "./group_inspector.ts";
 import { groupsReport, reportedPartitions } from "./groups_report.ts";
 import { SharedReports } from "./shared_reports.ts";

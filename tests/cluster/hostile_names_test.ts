@@ -9,7 +9,7 @@ import { once } from "node:events";
 import { request } from "node:http";
 import { connect, createServer } from "node:net";
 import { text } from "node:stream/consumers";
-import { apiPath } from "../../client/api_path.ts";
+import { apiPath } from "../../client/common/api_path.ts";
 import { InvalidRequestError, WalrusClient } from "../../client/mod.ts";
 import { isPrincipal } from "../../server/common/acls.ts";
 import { QUEUE_NAME_CHARS_MAX } from "../../server/features/queues/queues.ts";

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { painterFor } from "../../cli/common/mod.ts";
 import { runProgram } from "../../cli/program.ts";
-import { apiPath } from "../../client/api_path.ts";
+import { apiPath } from "../../client/common/api_path.ts";
 import { UnknownTopicError } from "../../server/common/mod.ts";
 import type { User } from "../../server/protocols/http/api.ts";
 import { suggestCommand } from "../../world/mod.ts";

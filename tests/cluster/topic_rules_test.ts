@@ -8,7 +8,7 @@ import { connectKafka, requestOnce, until, withCluster } from "./mod.ts";
 const INVALID_RECORD = 87;
 /** The one change that a maintainer makes: the topic `keyed` accepts only messages with a key. */
 const NEW_RULE = {
-  file: "server/partitions/append/topic_rules.ts",
+  file: "server/controller/append/topic_rules.ts",
   from: "const RULES: readonly TopicRule[] = [",
   to: `const RULES: readonly TopicRule[] = [{
     needsRecords: () => true,

@@ -130,7 +130,10 @@ const COMPATIBLE_ADDITIONS: readonly Edit[] = [
     before: "  preallocate: ",
     text: `added: ignored("${NEXT_SETTING}", BOOLEAN, false),`,
   }),
-  insert("server/node.ts", { before: "...config.clusterSettings,", text: '"added.setting": "1",' }),
+  insert("server/node/node.ts", {
+    before: "...config.clusterSettings,",
+    text: '"added.setting": "1",',
+  }),
 ];
 
 /** All differences between the working tree and the next build. */

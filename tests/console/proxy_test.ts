@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
-import { apiPath } from "../../client/api_path.ts";
+import { apiPath } from "../../client/common/api_path.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { withCluster } from "../cluster/mod.ts";

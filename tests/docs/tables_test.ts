@@ -95,8 +95,9 @@ const LIMITS: Readonly<Record<string, string | number>> = {
   "Messages per HTTP queue request": "server/protocols/http/routes/queues.ts JOBS_MAX",
   "Waiting messages per queue and partition": "server/features/queues/queue_state.ts WAITING_MAX",
   "Delay lists per queue and partition": "server/features/queues/delay_lists.ts LISTS_MAX",
-  "Settings without a queue, per user": "server/metadata/queues.ts UNUSED_SETTINGS_MAX",
-  "Deleted queues that are remembered": "server/metadata/deleted_queues.ts DELETED_QUEUES_MAX",
+  "Settings without a queue, per user": "server/metadata/queues/queues.ts UNUSED_SETTINGS_MAX",
+  "Deleted queues that are remembered":
+    "server/metadata/queues/deleted_queues.ts DELETED_QUEUES_MAX",
   "Transaction timeout": NODE_SETTINGS.transactionTimeoutMsMax.default,
 };
 

@@ -25,7 +25,7 @@ import {
   type TopicInfo,
   UserTable,
 } from "../../server/metadata/mod.ts";
-import type { Attempt, Routes } from "../../server/partitions/mod.ts";
+import type { Attempt, Routes } from "../../server/controller/mod.ts";
 import { GroupCoordinator } from "../../server/features/groups/coordinator.ts";
 import { type MemberOfGeneration, NON_MEMBER } from "../../server/features/groups/group.ts";
 import { GroupCalls, serveGroups } from "../../server/features/groups/group_calls.ts";

@@ -5,7 +5,7 @@
  */
 
 import { BufferPool } from "../../server/common/mod.ts";
-import { RangeCache, ReadBuffers, type ReadMemory } from "../../server/partitions/cache/mod.ts";
+import { RangeCache, ReadBuffers, type ReadMemory } from "../../server/controller/cache/mod.ts";
 import { SimClock } from "../sim/world/mod.ts";
 
 /** Returns an empty cache of `bytesMax` bytes. The default is the cache's default memory pool. */

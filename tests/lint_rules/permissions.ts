@@ -35,11 +35,15 @@ const GRANTS: readonly Grant[] = [
   { target: "storage/disk/", may: ["clock", "deno", "node", "real"], reason: "the real disks" },
   { target: "ffi/", may: ["deno", "node", "random"], reason: "opens, builds and hashes the shim" },
   {
-    target: "client/node_network.ts",
+    target: "client/transport/node_network.ts",
     may: ["clock", "node", "real"],
     reason: "TCP on Deno and Node",
   },
-  { target: "client/token_file.ts", may: ["node", "real"], reason: "reads the tokenFile option" },
+  {
+    target: "client/transport/token_file.ts",
+    may: ["node", "real"],
+    reason: "reads the tokenFile option",
+  },
   {
     target: "client/testing.ts",
     may: ["clock", "node", "real"],
@@ -63,7 +67,11 @@ const GRANTS: readonly Grant[] = [
   },
   { target: "server/records/codecs.ts", may: ["node"], reason: "compression is pure" },
   { target: "server/records/legacy_messages.ts", may: ["node"], reason: "a checksum is pure" },
-  { target: "server/metadata/dead_letter_topics.ts", may: ["node"], reason: "hashing is pure" },
+  {
+    target: "server/metadata/queues/dead_letter_topics.ts",
+    may: ["node"],
+    reason: "hashing is pure",
+  },
   {
     target: "server/features/queues/control_headers.ts",
     may: ["clock"],

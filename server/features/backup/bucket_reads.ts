@@ -20,7 +20,7 @@ import {
   type SegmentInfo,
   segmentOf,
 } from "../../metadata/mod.ts";
-import { RangeCache, type SegmentLocation, sliceRecords } from "../../partitions/cache/mod.ts";
+import { RangeCache, type SegmentLocation, sliceRecords } from "../../controller/cache/mod.ts";
 import {
   type Digest,
   type Manifests,

@@ -1,5 +1,5 @@
 /**
- * The bucket as a source for the read cache (`partitions/cache/mod.ts`). It loads indexes,
+ * The bucket as a source for the read cache (`controller/cache/mod.ts`). It loads indexes,
  * manifests, and windows of adjacent blocks. No call blocks: each starts the request, and
  * {@link BucketSource.requireLoaded} throws `WouldBlockError` until the data has arrived.
  *
@@ -9,7 +9,7 @@
 import type { ReadResult } from "../../../storage/mod.ts";
 import { type Clock, sleep } from "../../../world/mod.ts";
 import { UnavailableError } from "../../common/mod.ts";
-import type { CachedRange, Priority, RangeCache, RangeKind } from "../../partitions/cache/mod.ts";
+import type { CachedRange, Priority, RangeCache, RangeKind } from "../../controller/cache/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
 import {
   type ObjectSource,

@@ -15,7 +15,7 @@ import {
   logStartOffsetOf,
   type PartitionInfo,
 } from "../../metadata/mod.ts";
-import { fetchPartition } from "../../partitions/mod.ts";
+import { fetchPartition } from "../../controller/mod.ts";
 import { counter, defineMetrics, gauge, type Metrics } from "../../metrics/mod.ts";
 import { addGap, type CleanerThread } from "./cleaner.ts";
 import { type CompactionContext, DISABLED_REASON } from "./context.ts";

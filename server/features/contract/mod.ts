@@ -32,7 +32,7 @@ import type {
   TopicInfo,
 } from "../../metadata/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";
-import type { RangeCache, Routes, Takeovers, WatermarkWatcher } from "../../partitions/mod.ts";
+import type { RangeCache, Routes, Takeovers, WatermarkWatcher } from "../../controller/mod.ts";
 import type { StorageQuotas } from "../../quotas/mod.ts";
 import type { AppendMeter, FlowControl, RepairLink, Segments } from "../../replication/mod.ts";
 import type { Endpoints, Peers } from "../../rpc/mod.ts";

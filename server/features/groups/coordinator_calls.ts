@@ -7,7 +7,7 @@
 import { errorCodeOf } from "../../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "./offsets/mod.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import {
   jsonWithBigints,
   type LocalEndpoint,

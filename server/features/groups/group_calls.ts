@@ -17,7 +17,7 @@ import {
 } from "../../common/mod.ts";
 import { APPEND_BATCH_MESSAGES, type OffsetCommit } from "./offsets/mod.ts";
 import { type PartitionInfo, partitionName, topicOfPartition } from "../../metadata/mod.ts";
-import { findNextMessage, routeOffsetAt } from "../../partitions/mod.ts";
+import { findNextMessage, routeOffsetAt } from "../../controller/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
 import type { ConsumerHeartbeat, HeartbeatResult } from "./consumer_heartbeat.ts";
 import type {

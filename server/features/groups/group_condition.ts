@@ -11,7 +11,7 @@ import {
   versionOf,
 } from "../../common/mod.ts";
 import { hasTopicEpoch } from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import type { OffsetCommit } from "./offsets/mod.ts";
 
 type Offsets = Iterable<Pick<OffsetCommit, "offset" | "partition">>;

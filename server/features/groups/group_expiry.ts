@@ -12,7 +12,7 @@
  */
 
 import type { Clock, Logger } from "../../../world/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import {
   isGroupState,
   type OffsetTable,

@@ -6,7 +6,7 @@
  */
 
 import { hasTopicEpoch, logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import type { GroupCoordinator } from "./coordinator.ts";
 import { validateNames } from "./group_names.ts";
 import {

@@ -6,7 +6,7 @@
 
 import { OffsetOutOfRangeError } from "../../common/mod.ts";
 import { type CommitMetadata, EARLIEST_COMMIT, type OffsetCommit } from "./offsets/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import { GroupError } from "./group_error.ts";
 import { defaultCommitEpochOf, logStartOffsetOf } from "../../metadata/mod.ts";
 

@@ -8,7 +8,7 @@
 
 import type { CommittedOffsets, OffsetCommit } from "./offsets/mod.ts";
 import { logStartOffsetOf } from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import { BoundedMap } from "../../common/mod.ts";
 
 /** Maximum number of (group, topic) pairs. The least recently updated pair is evicted. */

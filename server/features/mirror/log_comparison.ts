@@ -7,7 +7,7 @@
 
 import { type Crc32c, RecordReader } from "../../../storage/mod.ts";
 import { commonEndOf, logStartOffsetOf, type PartitionInfo } from "../../metadata/mod.ts";
-import { fetchPartition } from "../../partitions/mod.ts";
+import { fetchPartition } from "../../controller/mod.ts";
 import { BatchReader, intactBatchHeader, RecordBatchError } from "../../records/mod.ts";
 import type { MirrorContext } from "./context.ts";
 import { currentBatchesIn } from "./copied_records.ts";

@@ -38,7 +38,7 @@ import type { Source, SourceAddress } from "./source.ts";
 import { TopicSync } from "./topic_sync.ts";
 import { MIRROR_RPC, type MirrorNodes } from "./mirror_nodes.ts";
 import type { RunningMirror } from "./running_mirror.ts";
-import { findEndOffsets } from "../../partitions/mod.ts";
+import { findEndOffsets } from "../../controller/mod.ts";
 import { Recopy } from "./recopy.ts";
 
 const NAME = /^\w[\w.-]{0,63}$/;

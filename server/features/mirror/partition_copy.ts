@@ -15,7 +15,7 @@ import {
   requiredEndOf,
   TOPIC_SETTINGS,
 } from "../../metadata/mod.ts";
-import { fetchPartition } from "../../partitions/mod.ts";
+import { fetchPartition } from "../../controller/mod.ts";
 import { Flow, type OpenSegment } from "../../replication/mod.ts";
 import { explain, isRecreated, isUnknownTopic, type MirrorContext } from "./context.ts";
 import { type CopiedRecords, type CopyEnd, copyEndOf, wholeBatchesIn } from "./copied_records.ts";

@@ -8,7 +8,7 @@
 import { assert, sleep } from "../../../world/mod.ts";
 import { RejectedError, type SerialTasks, UnavailableError, withLimit } from "../../common/mod.ts";
 import { commonEndOf, openSegmentOf, partitionName, type TopicInfo } from "../../metadata/mod.ts";
-import { findEndOffsets } from "../../partitions/mod.ts";
+import { findEndOffsets } from "../../controller/mod.ts";
 import { commandOf, copiesOf, explain, listing, partitionsOf } from "./context.ts";
 import { GROUP_FINDINGS, GroupSync, HIDDEN_GROUPS } from "./group_sync.ts";
 import type { Promotion, PromotionRequest } from "./mirror_api.ts";

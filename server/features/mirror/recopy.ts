@@ -17,7 +17,7 @@ import {
   type TopicInfo,
   topicOfPartition,
 } from "../../metadata/mod.ts";
-import { fetchPartition, findHighWatermark } from "../../partitions/mod.ts";
+import { fetchPartition, findHighWatermark } from "../../controller/mod.ts";
 import {
   COMMAND_LIMIT,
   explain,

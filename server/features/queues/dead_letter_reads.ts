@@ -7,7 +7,7 @@
 
 import { RecordReader } from "../../../storage/mod.ts";
 import { type Message, MessageReader } from "../../records/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import { readRecords } from "./queue_reads.ts";
 
 /** A step starts no further read once it has read or decompressed this many bytes. */

@@ -15,7 +15,7 @@ import {
   UnavailableError,
   wireMessage,
 } from "../../common/mod.ts";
-import { isNotLeading } from "../../partitions/mod.ts";
+import { isNotLeading } from "../../controller/mod.ts";
 import { PartReader } from "./delay_list_part.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import { DelayLists, LIST_BOUNDS, mergeLists } from "./delay_lists.ts";

@@ -25,7 +25,7 @@ import {
 } from "../../../world/mod.ts";
 import { BoundedMap, withLimit } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import { binary, defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
 import type { AcquiredMessages, LocallyAcquired, LocalTakeRequest } from "./queue_messages.ts";

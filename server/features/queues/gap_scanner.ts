@@ -16,7 +16,7 @@
 
 import type { Clock, Timer } from "../../../world/mod.ts";
 import { RateLimit, READ_BYTES_MAX, withLimit } from "../../common/mod.ts";
-import { isNotLeading } from "../../partitions/mod.ts";
+import { isNotLeading } from "../../controller/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 import type { ReadSpan } from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";

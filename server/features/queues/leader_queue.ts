@@ -27,7 +27,7 @@ import {
   requireFormat,
   retentionOf,
 } from "../../metadata/mod.ts";
-import { isNotLeading } from "../../partitions/mod.ts";
+import { isNotLeading } from "../../controller/mod.ts";
 import { copyDelayMs, sendDeadLetters } from "./dead_letters.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
 import { GapScanner } from "./gap_scanner.ts";

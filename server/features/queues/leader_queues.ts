@@ -23,7 +23,7 @@ import {
   type QueueInfo,
   topicOfPartition,
 } from "../../metadata/mod.ts";
-import { isNotLeading } from "../../partitions/mod.ts";
+import { isNotLeading } from "../../controller/mod.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
 import { ScanLimiter } from "./gap_scanner.ts";
 import type { LeaderQueue } from "./leader_queue.ts";

@@ -29,7 +29,7 @@
 
 import { bisect, type Clock } from "../../../world/mod.ts";
 import { BoundedMap } from "../../common/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import { defineService, type Endpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { AcquiredMessages } from "./queue_messages.ts";
 import type { Acknowledgement } from "./queue_state.ts";

@@ -33,7 +33,7 @@ import {
   type TopicInfo,
   topicOfPartition,
 } from "../../metadata/mod.ts";
-import { isNotLeading } from "../../partitions/mod.ts";
+import { isNotLeading } from "../../controller/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordLocation } from "../../replication/mod.ts";
 import type { DeadLetterDeps } from "./dead_letters.ts";
 import type { ScanLimiter } from "./gap_scanner.ts";

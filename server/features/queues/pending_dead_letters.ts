@@ -6,7 +6,7 @@
 
 import { fallbackOn } from "../../common/mod.ts";
 import { logStartOffsetOf, type QueueInfo } from "../../metadata/mod.ts";
-import { findHighWatermark, type Routes } from "../../partitions/mod.ts";
+import { findHighWatermark, type Routes } from "../../controller/mod.ts";
 import { findDeadLetters, type FoundDeadLetter } from "./dead_letters.ts";
 import { withDeadLetterMemory } from "./dead_letter_reads.ts";
 import { previewOf } from "./pending_messages.ts";

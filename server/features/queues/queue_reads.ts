@@ -18,7 +18,7 @@ import {
   SERVER_EPOCH,
   type StoredRecords,
 } from "../../records/mod.ts";
-import { fetchPastHoles, type RangeKind, type Routes } from "../../partitions/mod.ts";
+import { fetchPastHoles, type RangeKind, type Routes } from "../../controller/mod.ts";
 import type { AcquireRequest } from "./queue_messages.ts";
 import type { FoundMessages } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";

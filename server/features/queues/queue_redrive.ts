@@ -7,7 +7,7 @@
  */
 
 import { mapConcurrently, RejectedError, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import { type DeadLetterSearch, rangeOf, readDeadLetters } from "./pending_dead_letters.ts";
 import type {
   LocatedDeadLetters,

@@ -12,7 +12,7 @@ import {
   requireNoMoreSkipped,
   wireMessage,
 } from "../../common/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import type { PartitionQueueReport, ResetOptions } from "./queue_messages.ts";
 import { hasOldLeader, type QueueReport } from "./queue_reports.ts";
 import {

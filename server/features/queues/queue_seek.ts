@@ -12,7 +12,7 @@ import {
   UnknownTopicError,
 } from "../../common/mod.ts";
 import { logStartOffsetOf, partitionName } from "../../metadata/mod.ts";
-import { routeOffsetAt, type Routes } from "../../partitions/mod.ts";
+import { routeOffsetAt, type Routes } from "../../controller/mod.ts";
 import type { PartitionQueueReport } from "./queue_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
 

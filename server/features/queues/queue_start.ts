@@ -5,7 +5,7 @@
  */
 
 import type { QueueInfo, SegmentInfo } from "../../metadata/mod.ts";
-import { routeOffsetAt, segmentsIn } from "../../partitions/mod.ts";
+import { routeOffsetAt, segmentsIn } from "../../controller/mod.ts";
 import type { PartitionQueues } from "./partition_queues.ts";
 
 /**

@@ -9,7 +9,7 @@
 
 import { UnavailableError } from "../../common/mod.ts";
 import { isHole, type PartitionInfo, type SegmentInfo } from "../../metadata/mod.ts";
-import { segmentsIn } from "../../partitions/mod.ts";
+import { segmentsIn } from "../../controller/mod.ts";
 import { MessageReader } from "../../records/mod.ts";
 import { defineService, type LocalEndpoints, rpc, serve } from "../../rpc/mod.ts";
 import type { NodeContext } from "../contract/mod.ts";

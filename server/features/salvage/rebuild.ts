@@ -17,7 +17,7 @@ import { batchOf, type Crc32c, type RecordBatch, RecordReader } from "../../../s
 import { joinBytes } from "../../../world/mod.ts";
 import { GAP_PRODUCER_ID, UNKNOWN_TRANSACTION } from "../../common/mod.ts";
 import { type CommandOf, hasControlRecords, isHole, type SegmentInfo } from "../../metadata/mod.ts";
-import { type Routes, segmentsIn } from "../../partitions/mod.ts";
+import { type Routes, segmentsIn } from "../../controller/mod.ts";
 import {
   type AbortedRange,
   type Control,

@@ -18,7 +18,7 @@ import { majorityOf } from "../../../raft/mod.ts";
 import { assert, ByteWriter, type Timer } from "../../../world/mod.ts";
 import { type BackgroundJob, RejectedError } from "../../common/mod.ts";
 import { foldedRangeOf, parsePartitionName, segmentOf } from "../../metadata/mod.ts";
-import { segmentsIn } from "../../partitions/mod.ts";
+import { segmentsIn } from "../../controller/mod.ts";
 import { logNameOf, type SegmentTarget, segmentWith, targetOf } from "../../replication/mod.ts";
 import type { CompactionNeeds } from "../compaction/context.ts";
 import { NewLog } from "../compaction/new_log.ts";

@@ -5,7 +5,7 @@
  */
 
 import { GuardedClock, TransactionalProducerIds } from "../../common/mod.ts";
-import { TransactionRouter } from "../../partitions/mod.ts";
+import { TransactionRouter } from "../../controller/mod.ts";
 import type { Feature, NodeContext } from "../contract/mod.ts";
 import type { GroupsFeature } from "../groups/feature.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";

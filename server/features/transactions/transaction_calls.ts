@@ -18,7 +18,7 @@ import {
   type TransactionPartitions,
 } from "../../common/mod.ts";
 import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "../groups/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
 import type { Producer, TransactionOffsets, TransactionReport } from "./transaction_api.ts";
 import type { TransactionCoordinator } from "./transaction_coordinator.ts";

@@ -7,7 +7,7 @@ import {
   type TransactionEnd,
 } from "../../common/mod.ts";
 import type { SegmentInfo } from "../../metadata/mod.ts";
-import type { Attempt } from "../../partitions/mod.ts";
+import type { Attempt } from "../../controller/mod.ts";
 import {
   serveTransactions,
   TransactionCalls,

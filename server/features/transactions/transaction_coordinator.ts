@@ -44,7 +44,7 @@ import {
   shareOf,
 } from "../groups/offsets/mod.ts";
 import { type GroupCoordinator, NAME_CHARS_MAX } from "../groups/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import { ENTRY_OVERHEAD_BYTES, type StorageQuotas } from "../../quotas/mod.ts";
 import { earliestWallMs } from "../../replication/mod.ts";
 import type { Metrics } from "../../metrics/mod.ts";

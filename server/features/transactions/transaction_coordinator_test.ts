@@ -24,7 +24,7 @@ import type { KeyedMessages } from "../../records/mod.ts";
 import { type CommittedOffsets, decodeOffsetRecord, OffsetTable } from "../groups/offsets/mod.ts";
 import { GroupCoordinator, NON_MEMBER } from "../groups/mod.ts";
 import { MetadataState } from "../../metadata/mod.ts";
-import type { Routes } from "../../partitions/mod.ts";
+import type { Routes } from "../../controller/mod.ts";
 import type { Producer } from "./transaction_api.ts";
 import { TransactionCoordinator } from "./transaction_coordinator.ts";
 import { visited } from "../../../tests/helpers/visited.ts";

@@ -33,7 +33,7 @@ import { urlOf } from "./request_target.ts";
 import type { HttpDeps } from "./common/http_deps.ts";
 import type { App } from "./common/routes.ts";
 import { BufferedResponse, HeaderFields, LazyRequest } from "./common/exchange.ts";
-import { TimeSpanCache } from "./common/time_spans.ts";
+import { TimeSpanCache } from "../../features/search/time_spans.ts";
 import { shareWith } from "./common/cors.ts";
 
 /** Maximum size of the request line and headers, in bytes. */

@@ -16,7 +16,7 @@ import {
 import { canonicalName, parsePartitionName, partitionName } from "../../metadata/mod.ts";
 import { DecompressionBudget } from "../../records/mod.ts";
 import { producedBatch } from "../../../tests/helpers/records/mod.ts";
-import { type DataWait, WatermarkWait } from "../../partitions/mod.ts";
+import { type DataWait, WatermarkWait } from "../../controller/mod.ts";
 import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../auth/mod.ts";
 import { ClientConnection, type OpenSession, type Session } from "../mod.ts";

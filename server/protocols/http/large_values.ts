@@ -9,9 +9,9 @@
  */
 
 import { Buffer, isUtf8 } from "node:buffer";
-import { assertLocal, type Scheduler } from "../../../world/mod.ts";
+import { assertLocal, characterStart, type Scheduler } from "../../../world/mod.ts";
 import { WRITE_CHUNK_BYTES } from "../mod.ts";
-import { characterStart, controlCharsIn, ESCAPED_FRACTION_MAX } from "./common/message_json.ts";
+import { controlCharsIn, ESCAPED_FRACTION_MAX } from "./common/message_json.ts";
 
 /**
  * Bytes of a large value that are encoded and written per step. It is a multiple of 3, so that

@@ -24,7 +24,7 @@ import { hostOf, runSync, type Steps } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import { isBug } from "../../common/mod.ts";
 import type { HeldRequest } from "../../features/groups/mod.ts";
-import type { DataWait, OrderedAppends } from "../../partitions/mod.ts";
+import type { DataWait, OrderedAppends } from "../../controller/mod.ts";
 import {
   type AcceptedClient,
   DisconnectError,

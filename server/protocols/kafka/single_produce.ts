@@ -12,7 +12,7 @@
 
 import type { AppendWaiter } from "../../../storage/mod.ts";
 import { getInt16, getInt32, wrapU32 } from "../../../world/mod.ts";
-import type { OrderedAppends } from "../../partitions/mod.ts";
+import type { OrderedAppends } from "../../controller/mod.ts";
 import type { Leaders, Redirects } from "./apis/redirects.ts";
 import type { KafkaDeps } from "./apis/api.ts";
 import type { PartitionNames } from "./apis/names.ts";

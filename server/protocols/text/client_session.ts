@@ -46,7 +46,7 @@ const SMALL_GETS_MAX = 16;
 /**
  * A client declares that it switches nodes on the error `unavailable` by sending `PING` as its
  * first request, within this many milliseconds of connecting. A later `PING` declares nothing. It
- * is a health check, which clients send after 5 idle seconds (client/dispatcher.ts).
+ * is a health check, which clients send after 5 idle seconds (client/transport/dispatcher.ts).
  */
 const FIRST_PING_MS = 4_000;
 

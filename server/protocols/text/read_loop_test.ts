@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { RequestWriter } from "../../../wire/mod.ts";
 import { batchOf, DiskFullError } from "../../../storage/mod.ts";
 import { type Broker, unavailableBroker } from "../../broker/mod.ts";
-import type { BatchWaiter, DataWait, FetchedMessages } from "../../partitions/mod.ts";
+import type { BatchWaiter, DataWait, FetchedMessages } from "../../controller/mod.ts";
 import { ClientConnection, type SessionBudgets } from "../mod.ts";
 import { ClientSession } from "./client_session.ts";
 import { FakeConnection, FrozenClock, sessionOptions } from "../../../tests/helpers/text/mod.ts";

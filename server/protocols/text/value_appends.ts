@@ -6,7 +6,7 @@
 
 import type { ResponseWriter } from "../../../wire/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
-import { type Flow, type PutWaiter, RejectedValuesError } from "../../partitions/mod.ts";
+import { type Flow, type PutWaiter, RejectedValuesError } from "../../controller/mod.ts";
 import type { ClientConnection } from "../mod.ts";
 import { errorText } from "./error_text.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { ResponseWriter } from "../../../wire/mod.ts";
 import { DiskFullError } from "../../../storage/mod.ts";
-import { Flow } from "../../partitions/mod.ts";
+import { Flow } from "../../controller/mod.ts";
 import { ClientMeter } from "../client_meter.ts";
 import { ValueAppends } from "./value_appends.ts";
 

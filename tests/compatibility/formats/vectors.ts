@@ -21,7 +21,7 @@ import {
 } from "../../../server/features/backup/restore_point.ts";
 import * as offsets from "../../../server/features/groups/offsets/offset_record.ts";
 import { PartsWriter } from "../../../server/features/queues/delay_list_part.ts";
-import { defaultDeadLetterTopicOf } from "../../../server/metadata/dead_letter_topics.ts";
+import { defaultDeadLetterTopicOf } from "../../../server/metadata/queues/dead_letter_topics.ts";
 import { offloadedSegment } from "../../../server/metadata/mod.ts";
 import { encodeMarker } from "../../../server/records/marker.ts";
 import {

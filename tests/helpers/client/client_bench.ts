@@ -7,7 +7,7 @@
 import type { Address } from "../../../world/network.ts";
 import { SeededRandom, SimClock, SimNetwork } from "../../sim/world/mod.ts";
 import { WalrusClient } from "../../../client/client.ts";
-import type { ClientOptions } from "../../../client/client_options.ts";
+import type { ClientOptions } from "../../../client/transport/client_options.ts";
 import { FakeNode } from "./fake_node.ts";
 
 const PORT = 9091;

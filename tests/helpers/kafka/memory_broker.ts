@@ -36,7 +36,7 @@ import type {
   FetchSpec,
   OrderedAppends,
   TimedOffset,
-} from "../../../server/partitions/mod.ts";
+} from "../../../server/controller/mod.ts";
 
 /**
  * The leader epoch, which is the number of the only segment. It is 2, so that an earlier epoch

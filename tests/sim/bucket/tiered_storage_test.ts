@@ -13,7 +13,7 @@ import {
   tieredStorageLines,
   tieredStorageProblems,
 } from "../../../server/reports/mod.ts";
-import { MergedReader } from "../../../server/protocols/http/common/merged_reader.ts";
+import { MergedReader } from "../../../server/features/search/merged_reader.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { keyedBatch, producedBatch } from "../../helpers/records/mod.ts";
 import { forgedSegment } from "../../helpers/world/forged_objects.ts";
@@ -23,6 +23,7 @@ import { SimKafkaClient } from "../clients/kafka_client.ts";
 import { setUp as setUpQueues } from "../queues/directed.ts";
 import { bloat, LONG_HOLDER, readAll } from "../queues/storage.ts";
 import { SeededRandom } from "../world/mod.ts";
+import { MessageWriter } from "../../../server/protocols/http/common/message_writer.ts";
 
 const LOCAL = "local.retention.bytes=0";
 const HOSTS = ["n1", "n2", "n3"];
@@ -294,6 +295,7 @@ Deno.test("One Fetch or HTTP read loads the offloaded data of many partitions co
     const startMs = clock.nowMs();
     const scheduler = clock.scheduler;
     const reader = new MergedReader({
+ newWriter: () => new MessageWriter(),
       broker,
       scheduler,
       decompression: new DecompressionBudget(clock),

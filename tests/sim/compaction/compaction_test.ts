@@ -8,10 +8,11 @@ import {
   messagesOf,
 } from "../../../server/records/mod.ts";
 import { compactionProblems } from "../../../server/reports/mod.ts";
-import { MergedReader } from "../../../server/protocols/http/common/merged_reader.ts";
+import { MergedReader } from "../../../server/features/search/merged_reader.ts";
 import { KeyIndex } from "../../../server/features/compaction/key_lookup/key_index.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
+import { MessageWriter } from "../../../server/protocols/http/common/message_writer.ts";
 
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
@@ -217,6 +218,7 @@ Deno.test("HTTP skips a large gap in a few reads, in both directions", async () 
     let reads = 0;
     const offsets = await administer(async (broker) => {
       const reader = new MergedReader({
+ newWriter: () => new MessageWriter(),
         broker: {
           fetch: (...args) => (reads++, broker.fetch(...args)),
           listOffsets: (...args) => broker.listOffsets(...args),

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { WatermarkWatcher } from "../../../server/partitions/mod.ts";
+import { WatermarkWatcher } from "../../../server/controller/mod.ts";
 import { KeyIndex } from "../../../server/features/compaction/key_lookup/key_index.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { NON_MEMBER } from "../../../server/features/groups/mod.ts";
-import { Routes } from "../../../server/partitions/mod.ts";
+import { Routes } from "../../../server/controller/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { HttpConnection } from "../../../client/http_connection.ts";
+import { HttpConnection } from "../../../client/transport/http_connection.ts";
 import { WalrusClient } from "../../../client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";

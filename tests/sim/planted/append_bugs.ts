@@ -22,7 +22,7 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
   resentSuccessorIsOldest: {
     rule: "a resent batch that follows its predecessor is not the producer's oldest",
     edits: [{
-      file: "server/partitions/append/partition_queue.ts",
+      file: "server/controller/append/partition_queue.ts",
       from: "if (isResent && !hasPredecessor)",
       to: "if (isResent)",
     }],
@@ -32,7 +32,7 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
   checkedOnlyOnArrival: {
     rule: "a batch is checked against the topic in which it is stored",
     edits: [{
-      file: "server/partitions/append/pending_append.ts",
+      file: "server/controller/append/pending_append.ts",
       from: "() => this.#maybeCheck()",
       to: "() => undefined",
     }],

@@ -33,7 +33,7 @@ function restorableBug(rule: string, filter: string, ...edits: Edit[]): PlantedB
 /** The planted bugs of this file, by name. */
 export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
   bucketVotes: bug("rule 1: the bucket never votes", "Rule 1:", {
-    file: "server/wiring/replication.ts",
+    file: "server/node/wiring/replication.ts",
     from: "const failover = new Failover({",
     to: `const { fence } = link;
       link.fence = (node, target) => fence(node, target).catch(async () => {
@@ -71,7 +71,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   producersOffloaded: bug("rule 5: appends never need the bucket", "Rule 5:", {
-    file: "server/metadata/stored.ts",
+    file: "server/metadata/backup/stored.ts",
     from: "  return segment.number === producersSegment ||",
     to:
       "  if (segment.count !== null) return false;\n  return segment.number === producersSegment ||",
@@ -124,7 +124,7 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     },
   ),
   compactedCountsAsStored: bug("rule 9: an upload counts only for its own generation", "Rule 9:", {
-    file: "server/metadata/rewrites.ts",
+    file: "server/metadata/compaction/rewrites.ts",
     from:
       "    stored: command.object?.prefix ?? null,\n    sha256: command.object?.sha256 ?? null,",
     to: "",

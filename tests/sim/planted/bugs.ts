@@ -94,8 +94,8 @@ const REPLICAS = "server/replication/follower/replicas.ts";
 const RECOVERY = "server/replication/recovery/recovery.ts";
 const COORDINATOR = "server/features/groups/coordinator.ts";
 const SEGMENT_OWNER = "server/features/groups/coordination/segment_owner.ts";
-const PARTITION_QUEUE = "server/partitions/append/partition_queue.ts";
-const PENDING_APPEND = "server/partitions/append/pending_append.ts";
+const PARTITION_QUEUE = "server/controller/append/partition_queue.ts";
+const PENDING_APPEND = "server/controller/append/pending_append.ts";
 const TRACKER = "server/replication/leader/commit_tracker.ts";
 
 /**
@@ -574,7 +574,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
       file: SEGMENT_OWNER,
       from: "await led.appendKeyedMessages(entries);",
       to: `await led.appendKeyedMessages(entries).catch(async () => {
-        const { sendToLeader } = await import("../../../partitions/append/forward.ts");
+        const { sendToLeader } = await import("../../../controller/append/forward.ts");
         const { ValueBatches } = await import("../../../records/mod.ts");
         const { crc32cByTables: crc32c } = await import("../../../../storage/mod.ts");
         const { clock, routes, topic } = this.#deps;
@@ -663,7 +663,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   gapReadAgain: {
     rule: "a fetch that finds only a gap continues after it",
     edits: [{
-      file: "server/partitions/read/visible_batches.ts",
+      file: "server/controller/read/visible_batches.ts",
       from: "ABORTED_READS_MAX : isGap",
       to: "ABORTED_READS_MAX : false",
     }],

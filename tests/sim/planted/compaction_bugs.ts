@@ -85,7 +85,7 @@ export const PLANTED_COMPACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
     "a node with stale metadata doesn't serve compacted topics",
     situation("isolated node serves"),
     {
-      file: "server/partitions/routing/routes.ts",
+      file: "server/controller/routing/routes.ts",
       from: "return this.clock.nowMs() - this.#metadata.refreshedMs > ageMsMax;",
       to: "return ageMsMax < 0;",
     },

@@ -100,7 +100,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "manyPartitions",
     "a GET confirms the high watermarks of all partitions",
     {
-      file: "server/partitions/read/consume.ts",
+      file: "server/controller/read/consume.ts",
       from: "if (isConfirmed && partitions.every(",
       to: "if (partitions.every(",
     },

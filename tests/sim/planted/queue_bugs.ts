@@ -317,7 +317,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   takeRevivesQueue: tested("O4: a take request doesn't recreate a deleted queue", {
     name: "stays deleted",
     of: LIFECYCLE_TEST,
-    file: "server/metadata/queues.ts",
+    file: "server/metadata/queues/queues.ts",
     from: "const isDeleted = deleted !== undefined &&",
     to: "const isDeleted = false &&",
   }),
@@ -394,7 +394,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   resetIsNoChoice: tested("resetting another user's dead-letter setting counts as setting it", {
     name: "copying was enabled",
     of: "tests/sim/queues/dead_letters_test.ts",
-    file: "server/metadata/dead_letter_setting_changes.ts",
+    file: "server/metadata/queues/dead_letter_setting_changes.ts",
     from: "isReset && !isOverride ?",
     to: "isReset ?",
   }),

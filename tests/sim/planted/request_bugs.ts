@@ -8,7 +8,7 @@ import type { Edit, PlantedBug } from "./bugs.ts";
 
 const INDEX = "server/features/compaction/key_lookup/key_index.ts";
 const TABLES = "server/features/compaction/key_lookup/tables.ts";
-const HOLES = "server/partitions/read/fetch_past_holes.ts";
+const HOLES = "server/controller/read/fetch_past_holes.ts";
 const BUGS_TEST = "tests/sim/protocols/request_bugs_test.ts";
 const TABLES_TEST = "tests/sim/compaction/key_lookups_test.ts";
 const LIMITS_TEST = "tests/sim/compaction/key_lookup_limits_test.ts";
@@ -117,7 +117,7 @@ export const PLANTED_REQUEST_BUGS: Readonly<Record<string, PlantedBug>> = {
     "KL7: a search in a large message yields to the event loop",
     [LIMITS_TEST, "yield to the event loop"],
     {
-      file: "server/protocols/http/common/filter_scan.ts",
+      file: "server/features/search/filter_scan.ts",
       from: "if (sizeBytes > UNHELD_BYTES_MAX) return this.#inTurns(steps);",
       to: "",
     },

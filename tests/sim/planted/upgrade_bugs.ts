@@ -57,7 +57,7 @@ export const PLANTED_UPGRADE_BUGS: Readonly<Record<string, PlantedBug>> = {
     test: { file: "tests/compatibility/conversion_test.ts", filter: "a start raises" },
   },
   versionNotInIdentity: bug("UP4: each node copies the metadata version to node.json", {
-    file: "server/node.ts",
+    file: "server/node/node.ts",
     from: "if (format > this.#identity.format) this.#updateIdentity({ format });",
     to: "",
   }),

@@ -7,7 +7,7 @@
 
 import type { Edit, PlantedBug } from "./bugs.ts";
 
-const WORKER = "client/queue_worker.ts";
+const WORKER = "client/queues/queue_worker.ts";
 
 /** Creates a bug. `filter` is a substring of the name of the test that detects it. */
 function workerBug(rule: string, filter: string, ...edits: Edit[]): PlantedBug {
@@ -23,7 +23,7 @@ export const PLANTED_WORKER_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "const isBusy = ",
   }),
   closeSkipsWorkers: workerBug("J1: close() waits for handlers", "close() waits for handlers", {
-    file: "client/running_workers.ts",
+    file: "client/calls/running_workers.ts",
     from: "return Promise.all([...this.#workers].map((worker) => worker.close()));",
     to: "for (const worker of this.#workers) worker.stop();\n    return null;",
   }),

@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { MemoryBudget, MemoryPool, NO_QUOTA } from "../../../server/common/mod.ts";
-import { ConnectionAppends } from "../../../server/partitions/mod.ts";
+import { ConnectionAppends } from "../../../server/controller/mod.ts";
 import { BatchReader } from "../../../server/records/records.ts";
 import {
   DEAD_LETTER_COPY_SETTING,

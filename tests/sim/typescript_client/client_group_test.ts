@@ -6,7 +6,7 @@ import {
   type TailOptions,
   type WalrusClient,
 } from "../../../client/mod.ts";
-import { Consumer } from "../../../client/consumer.ts";
+import { Consumer } from "../../../client/consumer/consumer.ts";
 import { sleep } from "../../../world/mod.ts";
 import { testSeeds } from "../../helpers/world/mod.ts";
 import { SeededRandom } from "../world/mod.ts";

@@ -8,7 +8,7 @@
 
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../../client/mod.ts";
-import { SHUTDOWN_MS } from "../../../server/shutdown.ts";
+import { SHUTDOWN_MS } from "../../../server/node/shutdown.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
 import {
@@ -16,7 +16,7 @@ import {
   FAILOVER_WAIT_MS_MAX,
   POST_FAILOVER_PERIOD_MS,
   POST_FAILOVER_WAIT_MS,
-} from "../../../server/partitions/mod.ts";
+} from "../../../server/controller/mod.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { problemsOf } from "../../../server/reports/mod.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";

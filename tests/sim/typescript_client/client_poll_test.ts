@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { OffsetOutOfRangeError, UnknownTopicError } from "../../../client/errors.ts";
+import { OffsetOutOfRangeError, UnknownTopicError } from "../../../client/common/errors.ts";
 import type { Message, TailOptions } from "../../../client/mod.ts";
 import { openSegmentOf, partitionName } from "../../../server/metadata/mod.ts";
 import { sleep } from "../../../world/mod.ts";

@@ -4,7 +4,7 @@ import {
   OutcomeUnknownError,
   ServerError,
   UnknownTopicError,
-} from "../../../client/errors.ts";
+} from "../../../client/common/errors.ts";
 import { ReceivedMessage, WalrusClient } from "../../../client/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { clientCluster, isProduce, valuesOf, WAYS } from "./client_cluster.ts";

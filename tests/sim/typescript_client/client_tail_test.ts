@@ -4,7 +4,7 @@ import {
   OffsetOutOfRangeError,
   TopicRecreatedError,
   UnknownTopicError,
-} from "../../../client/errors.ts";
+} from "../../../client/common/errors.ts";
 import {
   type OffsetRange,
   ReceivedMessage,

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { HttpConnection } from "../../../client/http_connection.ts";
+import { HttpConnection } from "../../../client/transport/http_connection.ts";
 import { type Address, concatBytes, type Connection, type Network } from "../../../world/mod.ts";
 import type { DirectedCluster } from "../directed_cluster.ts";
 import { CLIENT_PORT } from "../machine.ts";

@@ -42,8 +42,8 @@ export const DAY_BUGS: Readonly<Record<string, DayBug>> = {
   },
   stopWithoutHandover: {
     edits: [
-      { file: "server/shutdown.ts", from: "await this.#handOver();", to: "" },
-      { file: "server/shutdown.ts", from: "await this.#drainPeers(deadlineMs);", to: "{}" },
+      { file: "server/node/shutdown.ts", from: "await this.#handOver();", to: "" },
+      { file: "server/node/shutdown.ts", from: "await this.#drainPeers(deadlineMs);", to: "{}" },
     ],
     phase: "rolling restart",
     kind: "node warning",
@@ -52,7 +52,7 @@ export const DAY_BUGS: Readonly<Record<string, DayBug>> = {
   // About 4 MiB per minute.
   slowLeak: {
     edits: [{
-      file: "server/shutdown.ts",
+      file: "server/node/shutdown.ts",
       from: "this.#deps = deps;",
       to: `this.#deps = deps;
         const leaked: number[][] = [];

@@ -14,7 +14,7 @@ import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.
 const PROBE = relative(WORKING_TREE, fileURLToPath(new URL("./memory_probe.ts", import.meta.url)));
 /** Adds `memory_probe.ts` to a module that each node loads. */
 export const PROBE_EDIT: Edit = {
-  file: "server/shutdown.ts",
+  file: "server/node/shutdown.ts",
   from: "const PHASES =",
   to: `import "../${PROBE}";\nconst PHASES =`,
 };

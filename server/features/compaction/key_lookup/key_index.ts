@@ -33,7 +33,7 @@ import {
   type Isolation,
   type OffsetRange,
   type Routes,
-} from "../../../partitions/mod.ts";
+} from "../../../controller/mod.ts";
 import { KeyScan } from "./key_scan.ts";
 import { ShardedKeys } from "./sharded_keys.ts";
 

@@ -8,7 +8,7 @@
  */
 
 import { type Scheduler, untilAborted } from "../../../../world/mod.ts";
-import type { WatermarkWait, WatermarkWatcher } from "../../../partitions/mod.ts";
+import type { WatermarkWait, WatermarkWatcher } from "../../../controller/mod.ts";
 import { KeyScan } from "./key_scan.ts";
 import type { Found, Table } from "./table.ts";
 

@@ -29,7 +29,7 @@ import {
   type OffsetRange,
   type Routes,
   type WatermarkWatcher,
-} from "../../../partitions/mod.ts";
+} from "../../../controller/mod.ts";
 import { KeyIndex, TABLE_KEY_BYTES_MAX } from "./key_index.ts";
 import { KeyScan } from "./key_scan.ts";
 import { type Found, stampOf, type Table } from "./table.ts";

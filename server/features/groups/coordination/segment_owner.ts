@@ -18,7 +18,7 @@ import type { Clock } from "../../../../world/mod.ts";
 import { errorCodeOf, NotLeaderError, SegmentClosedError } from "../../../common/mod.ts";
 import type { KeyedMessages } from "../../../records/mod.ts";
 import { openSegmentOf } from "../../../metadata/mod.ts";
-import { isNotLeading, type Routes } from "../../../partitions/mod.ts";
+import { isNotLeading, type Routes } from "../../../controller/mod.ts";
 import { assertContained } from "../../contract/mod.ts";
 
 /** Maximum time that a request waits for this node to open its next segment, in milliseconds. */

@@ -20,7 +20,7 @@ import {
   segmentAt,
   TOPIC_SETTINGS,
 } from "../../../metadata/mod.ts";
-import { fetchPartition, findHighWatermark, type Routes } from "../../../partitions/mod.ts";
+import { fetchPartition, findHighWatermark, type Routes } from "../../../controller/mod.ts";
 import {
   type CommitMetadata,
   decodeOffsetRecord,

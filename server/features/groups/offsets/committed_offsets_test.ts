@@ -3,7 +3,7 @@ import { fake } from "../../../../tests/helpers/fake.ts";
 import { SimClock } from "../../../../tests/sim/world/mod.ts";
 import { MemoryBudget } from "../../../common/mod.ts";
 import { type Command, MetadataState } from "../../../metadata/mod.ts";
-import type { Routes } from "../../../partitions/mod.ts";
+import type { Routes } from "../../../controller/mod.ts";
 import { CommittedOffsets, INTERNAL_OFFSETS_TOPIC } from "./committed_offsets.ts";
 import { NO_TRANSACTIONS } from "../../../replication/mod.ts";
 

@@ -5,7 +5,7 @@
  */
 
 import type { PartitionInfo } from "../../../metadata/mod.ts";
-import { knownWatermarksOf, refreshWatermarks, type Routes } from "../../../partitions/mod.ts";
+import { knownWatermarksOf, refreshWatermarks, type Routes } from "../../../controller/mod.ts";
 
 /** Minimum interval between queries to the partition leaders, in milliseconds. */
 export const LAG_REFRESH_MS = 2000;

@@ -15,7 +15,7 @@ import {
 import { errorCodeOf, explicitValueOf } from "../../../common/mod.ts";
 import { BatchWriter } from "../../../records/mod.ts";
 import { parsePartitionName, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
-import type { OrderedAppends } from "../../../partitions/mod.ts";
+import type { OrderedAppends } from "../../../controller/mod.ts";
 import { HttpError, invalidRequest, withDetail } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";
 import type { LinesPosition } from "./schemas.ts";

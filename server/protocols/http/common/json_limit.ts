@@ -9,7 +9,7 @@
 import type { HonoRequest } from "hono";
 import { HttpError } from "./problems.ts";
 import { JSON_TYPE, mediaTypeOf } from "./request_body.ts";
-import { endOfString } from "../../../../world/mod.ts";
+import { hasMoreValues } from "../../../../world/mod.ts";
 
 /** Maximum number of values in a produce request. Each message has two, or three with a key. */
 const MESSAGES_VALUES_MAX = 200_000;
@@ -20,11 +20,6 @@ const MESSAGES_VALUES_MAX = 200_000;
 const OFFSETS_VALUES_MAX = 41_000;
 /** Maximum number of values in any other request. */
 const VALUES_MAX = 10_000;
-
-const QUOTE = 0x22;
-const COMMA = 0x2c;
-const OPENING_BRACKET = 0x5b;
-const OPENING_BRACE = 0x7b;
 
 /** Whether the body is JSON to parse. With `raw=true`, it is the value of a message instead. */
 export function hasJsonBody(request: Pick<HonoRequest, "header" | "query">): boolean {
@@ -48,15 +43,3 @@ export async function rejectionOfJson(request: HonoRequest): Promise<HttpError |
   return new HttpError(413, "tooLarge", detail);
 }
 
-/** Whether the JSON has more than `valuesMax` values. Counts commas, arrays and objects. */
-export function hasMoreValues(json: string, valuesMax: number): boolean {
-  let values = 0;
-  for (let at = 0; at < json.length; at++) {
-    const character = json.charCodeAt(at);
-    if (character === QUOTE) at = endOfString(json, at);
-    else if (character === COMMA || character === OPENING_BRACKET || character === OPENING_BRACE) {
-      if (++values > valuesMax) return true;
-    }
-  }
-  return false;
-}

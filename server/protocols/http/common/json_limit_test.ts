@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { hasMoreValues } from "./json_limit.ts";
+import { hasMoreValues } from "../../../../world/mod.ts";
 
 /** Reference implementation: counts the commas, arrays and objects from the parsed value. */
 function countOf(value: unknown): number {

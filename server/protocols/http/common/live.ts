@@ -12,7 +12,7 @@
 import { type Clock, untilAborted } from "../../../../world/mod.ts";
 import type { Broker, TopicDescription } from "../../../broker/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
-import type { MergedReader } from "./merged_reader.ts";
+import type { MergedReader } from "../../../features/search/merged_reader.ts";
 import { MessageWriter } from "./message_writer.ts";
 import { formatPageCursor } from "./page_cursor.ts";
 

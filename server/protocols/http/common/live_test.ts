@@ -4,7 +4,7 @@ import { SimClock } from "../../../../tests/sim/world/mod.ts";
 import { MemoryBroker } from "../../../../tests/helpers/kafka/mod.ts";
 import { sleep } from "../../../../world/mod.ts";
 import { liveEvents } from "./live.ts";
-import type { ReadMessage } from "./merged_reader.ts";
+import type { ReadMessage } from "../../../features/search/merged_reader.ts";
 
 Deno.test("liveEvents() retains only the pending event for a client that stops reading", async () => {
   const broker = new MemoryBroker();

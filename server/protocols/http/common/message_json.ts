@@ -87,8 +87,6 @@ const LONG_BYTES = 64 * 1024;
 /** Maximum fraction of control characters in a large value that is sent as a string. */
 export const ESCAPED_FRACTION_MAX = 0.1;
 
-/** Maximum number of continuation bytes in a UTF-8 character. */
-const CONTINUATION_BYTES_MAX = 3;
 
 /** Collects large values and returns a placeholder for each (large_values.ts). */
 export interface LargeValueSink {
@@ -199,13 +197,3 @@ export function controlCharsIn(bytes: Uint8Array): number {
   return controls;
 }
 
-/**
- * Moves a position back to the first byte of its UTF-8 character, or to the end if it is beyond the
- * end.
- */
-export function characterStart(bytes: Uint8Array, position: number): number {
-  if (position >= bytes.length) return bytes.length;
-  let at = position;
-  while (position - at < CONTINUATION_BYTES_MAX && (bytes[at]! & 0xc0) === 0x80) at--;
-  return at;
-}

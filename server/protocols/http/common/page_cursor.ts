@@ -12,7 +12,7 @@
 import type { Broker, TopicDescription } from "../../../broker/mod.ts";
 import { TopicRecreatedError } from "../../../common/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
-import type { OffsetBounds, ReadOffsets } from "./merged_reader.ts";
+import type { OffsetBounds, ReadOffsets } from "../../../features/search/merged_reader.ts";
 import { timeMsOf } from "./message_json.ts";
 import { HttpError, invalidRequest } from "./problems.ts";
 

@@ -14,7 +14,7 @@ import type { Broker } from "../../../broker/mod.ts";
 import { BufferedResponse, type RouteRequest } from "./exchange.ts";
 import type { HttpSession } from "./http_session.ts";
 import type { LargeValueSink } from "./message_json.ts";
-import type { TimeSpanCache } from "./time_spans.ts";
+import type { TimeSpanCache } from "../../../features/search/time_spans.ts";
 import type { HttpDeps } from "./http_deps.ts";
 import { decodeName, freeNameOf, NameEncoding } from "./path_names.ts";
 import { HttpError, invalidRequest, Problem, PROBLEM_TYPE } from "./problems.ts";

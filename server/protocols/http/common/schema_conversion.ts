@@ -11,18 +11,12 @@ import type { Message } from "./message_json.ts";
 import { invalidRequest } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";
 import { requireTopic } from "./topic_lookup.ts";
+import { type MessageDecoder } from "../../../features/search/mod.ts";
 
 const CHOICE = /^(?:(?<subject>.+)@)?(?<version>latest|[1-9]\d{0,8})(?:\/(?<messageName>[\w.]+))?$/;
 
 /** A call of a route below a topic. */
 export type TopicCall = RouteCall & { readonly params: { topic: string } };
-
-/** Decodes the messages of one request. See `SchemaCodec`. */
-export interface MessageDecoder {
-  hasSchema(message: Content): boolean;
-  /** @throws {UnavailableError} once the client has disconnected. */
-  decode(messages: readonly Content[]): Promise<Decoded[]>;
-}
 
 /** The query parameter that requests decoding. */
 export const DECODE_QUERY = {

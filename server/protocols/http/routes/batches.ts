@@ -18,7 +18,7 @@ import {
 } from "../../../records/mod.ts";
 import { isCompacted, partitionName, TOPIC_SETTINGS } from "../../../metadata/mod.ts";
 import { PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
-import { longPoll, type OrderedAppends } from "../../../partitions/mod.ts";
+import { longPoll, type OrderedAppends } from "../../../controller/mod.ts";
 import { DELIVER_AFTER } from "../../../features/queues/mod.ts";
 import {
   type Broker,

@@ -10,9 +10,9 @@ import type { Clock } from "../../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import { appendDepsOf, appendLines } from "../common/appends.ts";
 import { liveEvents } from "../common/live.ts";
-import { objectWithList } from "../common/message_writer.ts";
-import { MergedReader } from "../common/merged_reader.ts";
-import { filterOf, type FilterQuery, isCondition } from "../common/message_filter.ts";
+import { MessageWriter, objectWithList } from "../common/message_writer.ts";
+import { MergedReader } from "../../../features/search/merged_reader.ts";
+import { filterOf, type FilterQuery, isCondition } from "../../../features/search/message_filter.ts";
 import { bytesOf, Message, messageOf, timeMsOf } from "../common/message_json.ts";
 import {
   boundsOf,
@@ -22,7 +22,7 @@ import {
   startOf,
   type StartQuery,
 } from "../common/page_cursor.ts";
-import { prefilterPatternOf } from "../common/prefilter.ts";
+import { prefilterPatternOf } from "../../../features/search/prefilter.ts";
 import { invalidRequest } from "../common/problems.ts";
 import { JSON_TYPE, LINES_TYPE, mediaTypeOf } from "../common/request_body.ts";
 import { jsonOf, type Route, route, type RouteCall } from "../common/routes.ts";
@@ -336,7 +336,7 @@ async function beginReading(
     isBulk: isFiltered && query.scanMs !== undefined,
     scheduler: session.client.budgets.scheduler,
     decompression: deps.decompression,
-    largeValues,
+    newWriter: () => new MessageWriter(largeValues),
     aheadBytesMax,
   });
   const scanMsMax = isFiltered ? scanMs : Infinity;

@@ -19,7 +19,7 @@ import { BYTES_TYPE } from "../common/request_body.ts";
 import { type Clock, sleep, untilAborted } from "../../../../world/mod.ts";
 import { errorCodeOf, READ_BYTES_MAX } from "../../../common/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
-import type { DataWait, Readiness } from "../../../partitions/mod.ts";
+import type { DataWait, Readiness } from "../../../controller/mod.ts";
 import { type MemoryGate, PARTITION_STATE_BYTES, REQUEST_CLASSES } from "../../mod.ts";
 import { readBatches, WAIT_MS_MAX } from "./batches.ts";
 import { httpCodeOf, STATUSES } from "../common/problems.ts";

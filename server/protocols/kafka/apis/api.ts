@@ -10,7 +10,7 @@ import type { Crc32c } from "../../../../storage/mod.ts";
 import type { Address, Clock, Scheduler } from "../../../../world/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import type { HeldRequest } from "../../../features/groups/mod.ts";
-import type { DataWait, OrderedAppends } from "../../../partitions/mod.ts";
+import type { DataWait, OrderedAppends } from "../../../controller/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
 import type { MemoryGate, SessionBudgets } from "../../mod.ts";
 import { type ApiSchema, type Decoded, ELEMENTS_PER_STEP, type Encodable } from "../codec/mod.ts";

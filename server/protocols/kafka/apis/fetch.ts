@@ -4,7 +4,7 @@
  * @module
  */
 
-import { endOnArrival, IdlePartitions, longPoll } from "../../../partitions/mod.ts";
+import { endOnArrival, IdlePartitions, longPoll } from "../../../controller/mod.ts";
 import { api, ERROR_CODES } from "./api.ts";
 import { FetchRound } from "./fetch_round.ts";
 import { FETCH, WAIT_MS_MAX } from "./fetch_schema.ts";

@@ -1,5 +1,5 @@
 /**
- * One round of a Fetch: fills a response within its limits on size and memory. `partitions/read/`
+ * One round of a Fetch: fills a response within its limits on size and memory. `controller/read/`
  * decides what each partition returns.
  *
  * @module
@@ -21,7 +21,7 @@ import {
   type VisibleBatches,
   visibleBatchesOf,
   type ZoneFetch,
-} from "../../../partitions/mod.ts";
+} from "../../../controller/mod.ts";
 import { type KafkaRecords, kafkaRecordsOf, moveGapMarkerBelow } from "../../../records/mod.ts";
 import { WouldBlockError } from "../../../replication/mod.ts";
 import { type Admitted, UNRESERVED_READ_BYTES } from "../../mod.ts";

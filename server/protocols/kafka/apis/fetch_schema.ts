@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ConsumerPosition, ReportedOffsets } from "../../../partitions/mod.ts";
+import type { ConsumerPosition, ReportedOffsets } from "../../../controller/mod.ts";
 import type { KafkaRecords } from "../../../records/mod.ts";
 import { type ApiSchema, type Decoded, optional } from "../codec/mod.ts";
 

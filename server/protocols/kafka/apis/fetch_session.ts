@@ -11,7 +11,7 @@ import { type Clock, Link, LinkedList } from "../../../../world/mod.ts";
 import type { Access } from "../../../auth/mod.ts";
 import type { Broker } from "../../../broker/mod.ts";
 import { partitionName } from "../../../metadata/mod.ts";
-import { type DataWait, type DataWaitTarget, idleAtLeader } from "../../../partitions/mod.ts";
+import { type DataWait, type DataWaitTarget, idleAtLeader } from "../../../controller/mod.ts";
 import type { AcceptedClient } from "../../mod.ts";
 import { ERROR_CODES, lengthOf } from "../codec/mod.ts";
 import {

@@ -3,7 +3,7 @@ import { fake } from "../../../../tests/helpers/fake.ts";
 import { crc32cByTables, RecordBatchBuilder } from "../../../../storage/mod.ts";
 import { RealClock } from "../../../../world/real/mod.ts";
 import { addValues, producedBatch } from "../../../../tests/helpers/records/mod.ts";
-import type { FetchedMessages } from "../../../partitions/mod.ts";
+import type { FetchedMessages } from "../../../controller/mod.ts";
 import { MemoryPool } from "../../../common/mod.ts";
 import { MemoryGate } from "../../mod.ts";
 import { idleConnection, testBudgets } from "../../../../tests/helpers/protocols/mod.ts";

@@ -11,7 +11,7 @@ import {
   wireMessage,
 } from "../../../common/mod.ts";
 import { checkProducedBatch, markKafkaProduced, RecordBatchError } from "../../../records/mod.ts";
-import type { BatchWaiter, OrderedAppends } from "../../../partitions/mod.ts";
+import type { BatchWaiter, OrderedAppends } from "../../../controller/mod.ts";
 import { DisconnectError } from "../../mod.ts";
 import type { ApiSchema } from "../codec/mod.ts";
 import {
