@@ -48,7 +48,6 @@ import {
   FrameIndexes,
   isLostSector,
   type LogImage,
-  type LogPoint,
   newLogImage,
   type StoreImage,
   validateLogName,
@@ -79,8 +78,9 @@ import {
   TooLargeError,
 } from "./common/mod.ts";
 import { ColdLogs } from "./cold/mod.ts";
-import { checkRange, LogReader } from "./reading/mod.ts";
+import { LogReader } from "./reading/mod.ts";
 import type { FoundCheckpoint, Recovered } from "./recovery/mod.ts";
+import { LogCutter } from "./log_cutter.ts";
 
 /** Dependencies and recovered state of a store. */
 interface WalStoreOptions
@@ -108,6 +108,7 @@ export class WalStore implements LogStore {
   readonly recovery: RecoveryReport;
   /** See {@link LogReader}. */
   readonly reader: LogReader;
+  readonly cutter: LogCutter;
   onDamage: LogStore["onDamage"] = null;
   readonly #deps: StoreDeps;
   readonly #failStop: FailStop;
@@ -243,6 +244,16 @@ export class WalStore implements LogStore {
       journal,
       logs: () => cold.warm,
       isNew: this.#isNew,
+    });
+    this.cutter = new LogCutter({
+      ...deps,
+      cold,
+      commit: this.#commit,
+      eraser: this.#eraser,
+      reader: this.reader,
+      reserve: this.#reserve,
+      isClosed: () => this.#isClosed,
+      assertWritable: (log) => this.#assertWritable(log),
     });
     if (recovered.journaled.size === 0) return;
     const byId = new Map([...this.#logs.values()].map((state) => [state.id, state]));
@@ -466,99 +477,12 @@ export class WalStore implements LogStore {
     this.#assertWritable(log);
     await this.#commit.moveToExtents(log);
     this.#assertWritable(log);
-    this.#requireInExtents(log, { position, changes });
+    this.cutter.requireInExtents(log, { position, changes });
   }
 
   seal(log: LogState): void {
     this.#cold.seal(log);
     this.#deps.tails.drop(log); // a scrub must read the disk
-  }
-
-  truncateTail(log: LogState, position: number): Promise<void> {
-    return this.#withExtents(log, () => this.#findAndTruncateTail(log, position));
-  }
-
-  trimHead(log: LogState, position: number): Promise<void> {
-    const trim = this.#withExtents(log, () => this.#findAndTrimHead(log, position));
-    return this.#reserve.watchTrim(trim);
-  }
-
-  trimHeadLazily(log: LogState, position: number): Promise<void> {
-    return this.#withExtents(log, () => {
-      // ⛔ A power loss may keep the trim's record, and lose unsynced records before the new start.
-      const syncedPosition = Math.min(position, log.extentsSyncedPosition);
-      return this.#findAndTrimHead(log, syncedPosition, { isLazy: true });
-    });
-  }
-
-  // Internals.
-
-  async #withExtents(log: LogState, change: () => Promise<void>): Promise<void> {
-    this.#assertWritable(log);
-    await this.#cold.withExtents(log, change);
-  }
-
-  async #findAndTruncateTail(log: LogState, position: number): Promise<void> {
-    for (;;) {
-      const { changes } = log;
-      this.#assertWritable(log);
-      // The retained records must be durable first, because recovery does not scan before a
-      // truncation point.
-      await this.#commit.sync();
-      this.#assertWritable(log);
-      if (position === log.endPosition) return;
-      checkRange(log, position);
-      if (log.hasJournaled) {
-        const end = log.writtenPosition;
-        await this.#commit.moveToExtents(log);
-        this.#requireInExtents(log, { position: end, changes });
-        continue;
-      }
-      // Records that were copied to the extents during or after the sync above are not durable
-      // there yet, so sync again.
-      if (log.extentsSyncedPosition < position) continue;
-      const truncation = await this.reader.pointAt(log, position);
-      if (log.changes !== changes) continue;
-      const lastExtent = log.extents[truncation.extentIndex];
-      const lastControl = lastExtent === undefined || lastExtent.lastControl < 0
-        ? -1
-        : await this.reader.lastControlFrame(log, lastExtent, truncation.point.position);
-      // Start over if the log has changed during the reads above. New appends must be written
-      // before the truncation. ⛔ A concurrent truncation or trim may have freed the extents found
-      // here, and this truncation would give them back to the log.
-      const isUnchanged = !this.#isClosed && log.changes === changes && !log.isDirty &&
-        log.endPosition === log.extentsWritten.position &&
-        log.extents[truncation.extentIndex] === lastExtent && !log.isClosed;
-      if (!isUnchanged) continue;
-      return await this.#truncateLogTail(log, { ...truncation, lastControl });
-    }
-  }
-
-  async #findAndTrimHead(log: LogState, position: number, { isLazy = false } = {}): Promise<void> {
-    for (;;) {
-      const { changes } = log;
-      this.#assertWritable(log);
-      if (position <= log.start.position) return;
-      if (position > log.writtenPosition) await this.#commit.sync();
-      checkRange(log, position);
-      if (position > log.extentsWritten.position) {
-        await this.#commit.moveToExtents(log);
-        this.#requireInExtents(log, { position, changes });
-        continue;
-      }
-      const { point, extentIndex } = await this.reader.pointAt(log, position);
-      this.#assertWritable(log);
-      if (log.changes !== changes) continue;
-      if (point.position <= log.start.position) return; // A concurrent trim finished first.
-      // Check that the position is still in the extent that `pointAt` found, because a commit may
-      // have changed the extents meanwhile. Skip the check at the log's written end. There,
-      // `extentAt` may rightly return a later extent, which is allocated but not written yet.
-      const isUnchanged = log.extentAt(position) === extentIndex ||
-        position === log.extentsWritten.position || position === log.writtenPosition;
-      if (isUnchanged) return await this.#trimHead(log, point, { isLazy });
-      // A cycle is modifying the extents. Wait for it, or this loop would block the event loop.
-      await this.#commit.inFlightDone();
-    }
   }
 
   /**
@@ -596,7 +520,7 @@ export class WalStore implements LogStore {
     this.#commit.journaled.drop(state);
     filling.records.push({ kind: "deleted", logId: state.id });
     this.#deletions.markLogged(name, state.id);
-    this.#release(state, state.extents.splice(0));
+    this.cutter.release(state, state.extents.splice(0));
     this.#deleting.delete(state);
     await this.#reserve.watch("critical", this.#commit.sync());
   }
@@ -627,90 +551,6 @@ export class WalStore implements LogStore {
       );
     }
     return this.#reserve.rejection(log.name, batch, this.#commit);
-  }
-
-  async #truncateLogTail(
-    log: LogState,
-    truncation: { point: LogPoint; extentIndex: number; usedBytes: number; lastControl: number },
-  ): Promise<void> {
-    const { point, extentIndex, usedBytes, lastControl } = truncation;
-    log.changes++;
-    log.isSealed = false;
-    this.#cold.makeWarm(log);
-    this.#deps.mark.preserve(log);
-    this.#eraser.recordTruncation(log);
-    const { filling } = this.#commit;
-    // A truncation at the start of an extent removes the entire extent.
-    const retainedCount = usedBytes === 0 ? extentIndex : extentIndex + 1;
-    this.#release(log, log.extents.splice(retainedCount));
-    const { tail } = log;
-    if (tail !== undefined) {
-      const before = tail.range;
-      if (usedBytes > 0) {
-        tail.usedBytes = usedBytes;
-        tail.laidOutBytes = usedBytes;
-        tail.lastControl = lastControl;
-        tail.laidOutControl = lastControl;
-        tail.index?.truncate(point.position);
-      }
-      // Frames after the truncation point still have valid checksums. Shrink the extent so that no
-      // scan accepts them.
-      tail.sizeBytes = tail.usedBytes;
-      tail.markTailStale();
-      const start = tail.start + tail.range.length;
-      const length = before.length - tail.range.length;
-      if (length > 0) filling.releases.push({ file: tail.file, start, length });
-    }
-    assert(this.#eraser.isTruncating(log), "the eraser spares frames that a crash would restore");
-    log.truncateAt(point);
-    this.#deps.tails.drop(log);
-    log.damaged = log.damaged.filter(({ first }) => first.position < point.position);
-    filling.records.push({
-      kind: "tailTruncated",
-      logId: log.id,
-      end: { ...point },
-      extents: log.extents.length,
-      sizeBytes: tail?.sizeBytes ?? 0,
-      usedBytes: tail?.usedBytes ?? 0,
-      lastControl: tail?.lastControl ?? -1,
-    });
-    await this.#commit.sync();
-  }
-
-  async #trimHead(log: LogState, point: LogPoint, { isLazy }: { isLazy: boolean }): Promise<void> {
-    const { filling } = this.#commit;
-    log.changes++;
-    this.#cold.makeWarm(log);
-    this.#deps.mark.preserve(log);
-    const trimsAll = point.position === log.extentsWritten.position &&
-      log.laidOut.position === point.position;
-    const trimCount = trimsAll && !log.isDirty ? log.extents.length : log.extentAt(point.position);
-    const ranges = isLazy ? [] : filling.releases;
-    this.#release(log, log.extents.splice(0, trimCount), ranges);
-    log.start = { ...point };
-    log.damaged = log.damaged.filter(({ next }) => next.position > point.position);
-    filling.records.push({
-      kind: "headTrimmed",
-      logId: log.id,
-      start: { ...point },
-      extents: trimCount,
-    });
-    await (isLazy ? this.#commit.releaseLazily(ranges) : this.#commit.sync());
-  }
-
-  /** Adds the ranges of extents that the log has lost to `releases`. */
-  #release(log: LogState, extents: Extent[], releases = this.#commit.filling.releases): void {
-    assert(log.cold === null, "CL4: a log is warm before it loses extents");
-    assert(
-      this.#deps.mark.mayLoseExtents(log),
-      "a log's image is preserved before it loses extents",
-    );
-    this.#eraser.recordDeletion();
-    for (const extent of extents) {
-      assert(!extent.isFreed, "a freed extent never returns to its log");
-      extent.isFreed = true;
-      releases.push(extent.range);
-    }
   }
 
   #describe(): ReturnType<CheckpointManagerOptions["describe"]> {
@@ -787,20 +627,6 @@ export class WalStore implements LogStore {
       if (!isNoSpace(error)) throw error;
       this.#deps.logger.log("warn", "disk is full; the next start will run crash recovery");
     }
-  }
-
-  /**
-   * Throws if a full disk has prevented copying the log's records from the journal to its extents.
-   * Truncation, trimming and verification work only on records in extents.
-   */
-  #requireInExtents(log: LogState, expected: { position: number; changes: number }): void {
-    if (
-      log.extentsWritten.position >= expected.position || log.isClosed ||
-      log.changes !== expected.changes
-    ) return;
-    throw new DiskFullError(
-      `Failed to write log ${log.name} to the data files: the disk is full. Free disk space and retry.`,
-    );
   }
 
   #assertOpen(): void {
@@ -900,13 +726,13 @@ class WalLog extends LogState implements Log {
     return this.#store.reader.readCorrupt(this, position);
   }
   truncateTail(position: number): Promise<void> {
-    return this.#store.truncateTail(this, position);
+    return this.#store.cutter.truncateTail(this, position);
   }
   trimHead(position: number): Promise<void> {
-    return this.#store.trimHead(this, position);
+    return this.#store.cutter.trimHead(this, position);
   }
   trimHeadLazily(position: number): Promise<void> {
-    return this.#store.trimHeadLazily(this, position);
+    return this.#store.cutter.trimHeadLazily(this, position);
   }
   seal(): void {
     this.#store.seal(this);

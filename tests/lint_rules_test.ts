@@ -167,6 +167,12 @@ Deno.test("Lint rules detect all forms of imports from a higher layer", () => {
   }
 });
 
+Deno.test("Lint rules keep features out of the controller", () => {
+  const code = `${DOC}import "../features/queues/mod.ts";\n`;
+  const [first] = rulesBroken(plant("server/controller/append.ts", code));
+  assert.equal(first, "no-import-up server/controller/append.ts");
+});
+
 Deno.test("Lint rules detect module-level state", () => {
   const stateful = [
     "let count = 0;",
@@ -242,7 +248,7 @@ Deno.test("Lint rules allow a listed back reference only as a named type import"
   const cyclesWith = (names: string) =>
     checkImportCycles([
       { path: "server/metadata/state.ts", text: 'import { applyFold } from "./folds.ts";' },
-      { path: "server/metadata/backup/folds.ts", text: `import { ${names} } from "./state.ts";` },
+      { path: "server/metadata/folds.ts", text: `import { ${names} } from "./state.ts";` },
     ]).length;
   assert.equal(cyclesWith("type MetadataState"), 0);
   assert.equal(cyclesWith("MetadataState"), 1);

@@ -47,3 +47,4 @@ export * from "./well_formed.ts";
 export * from "./world.ts";
 export type * from "./http.ts";
 export * from "./utf8.ts";
+export { retry } from "./retry.ts";

@@ -11,7 +11,6 @@ import { concatBytes, LineReader, untilAborted } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
 import type { Input } from "../common/input_file.ts";
 import { FailureError } from "../common/mod.ts";
-import type { PutFlags } from "../shell/put_command.ts";
 import { pause } from "../shell/signals.ts";
 import { ChangedInputError, type InputChecksum } from "./input_checksum.ts";
 import type { LineMessage } from "./json_lines.ts";
@@ -22,6 +21,7 @@ import type { LoadFailure } from "./partition_load.ts";
 import type { Progress } from "./progress_file.ts";
 import type { Rejects } from "./rejects.ts";
 import { encodeAll } from "./schemas.ts";
+import type { PutFlags } from "../shell/message_flags.ts";
 
 /** JSON escapes a byte as at most six, so a line can be that much longer than its message. */
 const LONG_LINE_BYTES_MAX = 6 * MAX_FRAME_BYTES_DEFAULT;

@@ -11,11 +11,11 @@ import { messageOfJson } from "../../client/common/received_message.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import type { KeyPage, Message, TopicDetails } from "../../server/protocols/http/api.ts";
 import { EXIT, FailureError, FailureWithStepsError } from "../common/mod.ts";
-import type { GetFlags } from "../shell/message_commands.ts";
 import type { FormatFlags } from "../shell/message_format.ts";
 import { MessagePrinter } from "./printer.ts";
 import { decodeAll, isDecoding } from "./schemas.ts";
 import { type ReadOptions, tail } from "./tail.ts";
+import type { GetFlags } from "../shell/message_flags.ts";
 
 /** Consumes and prints messages at the shared cursor. Returns the exit code. */
 export async function get(client: WalrusClient, options: ReadOptions<GetFlags>): Promise<number> {

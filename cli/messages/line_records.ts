@@ -13,8 +13,8 @@ import {
   valuesAt,
 } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
-import type { PutFlags } from "../shell/put_command.ts";
 import { fieldError, type LineMessage, parseJsonLine, parseLine, textBytes } from "./json_lines.ts";
+import type { PutFlags } from "../shell/message_flags.ts";
 
 const DECODER = new TextDecoder("utf-8", { fatal: true });
 /** A number outside the years 1973 to 5138 is probably in seconds or in microseconds. */

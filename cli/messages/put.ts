@@ -22,7 +22,6 @@ import type { Input } from "../common/input_file.ts";
 import { FailureError, FailureWithStepsError } from "../common/mod.ts";
 import { withProgress } from "../common/progress.ts";
 import { printOk, type ShellDeps } from "../shell/parts.ts";
-import type { PutFlags } from "../shell/put_command.ts";
 import { delimiterOf, Feeder } from "./feeder.ts";
 import {
   findAfter,
@@ -40,6 +39,7 @@ import type { LoadFailure } from "./partition_load.ts";
 import type { Progress } from "./progress_file.ts";
 import { Rejects } from "./rejects.ts";
 import { mayDouble, searchBatches, type SearchDeps } from "./unconfirmed_batches.ts";
+import type { PutFlags } from "../shell/message_flags.ts";
 
 /** After a signal, the requests in flight have this long to complete, in milliseconds. */
 const DRAIN_MS = 3000;

@@ -16,8 +16,8 @@ import { startOffsetsOf } from "../../client/consumer/start_offsets.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import type { MessagePage } from "../../server/protocols/http/api.ts";
 import { pause } from "../shell/signals.ts";
-import type { TailFlags } from "../shell/tail.ts";
 import type { PrintedMessage } from "./json_lines.ts";
+import type { TailFlags } from "../shell/message_flags.ts";
 
 /** Interval at which a search that follows the topic looks for new messages. */
 const POLL_MS = 200;

@@ -13,12 +13,12 @@ import { splitPartition } from "../../wire/mod.ts";
 import { printableText } from "../../world/mod.ts";
 import { EXIT, FailureError, type Output, TIME_FORMS, UsageError } from "../common/mod.ts";
 import type { ShellDeps } from "../shell/parts.ts";
-import type { TailFlags } from "../shell/tail.ts";
 import type { PrintedMessage } from "./json_lines.ts";
 import { MessagePrinter } from "./printer.ts";
 import { decodeAll, isDecoding } from "./schemas.ts";
 import { filterQueryOf, search } from "./search.ts";
 import { endsOfRange, offsetsAt, type TimeRange } from "./time_offsets.ts";
+import type { TailFlags } from "../shell/message_flags.ts";
 
 /** The lowest number that can be a date without dashes. */
 const TIME_LIKE_MIN = 19_700_101;

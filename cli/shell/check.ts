@@ -6,7 +6,7 @@
  */
 
 import type { WalrusClient } from "../../client/mod.ts";
-import { problemLine } from "../../server/reports/problem.ts";
+import { problemLine } from "../../server/common/problem.ts";
 import { buildTexts } from "../../server/reports/upgrade_problems.ts";
 import type { BackgroundJob, Cluster, ClusterProblem } from "../../server/protocols/http/api.ts";
 import { printableJson, printableText } from "../../world/mod.ts";

@@ -15,7 +15,7 @@ import type {
   Topic,
   User,
 } from "../../server/protocols/http/api.ts";
-import { problemLine, storageFailureOf } from "../../server/reports/problem.ts";
+import { problemLine, storageFailureOf } from "../../server/common/problem.ts";
 import { type NounFlags, printTable, selected, type ShellDeps } from "./parts.ts";
 
 interface Lists {

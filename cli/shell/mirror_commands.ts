@@ -13,7 +13,7 @@ import type {
   MirrorPlan,
   MirrorPromotion,
 } from "../../server/protocols/http/api.ts";
-import { listNames } from "../../server/reports/problem.ts";
+import { listNames } from "../../server/common/problem.ts";
 import { formatAddress, printableText } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
 import { address, bytesBetween, FailureError } from "../common/mod.ts";

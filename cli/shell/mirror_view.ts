@@ -6,7 +6,7 @@
  */
 
 import type { Mirror, MirrorPlan } from "../../server/protocols/http/api.ts";
-import { shortenList } from "../../server/reports/problem.ts";
+import { shortenList } from "../../server/common/problem.ts";
 import { printableText } from "../../world/mod.ts";
 import { bytesText, counted, durationText, grouped } from "../../world/units.ts";
 import { countText } from "./cluster_view.ts";

@@ -10,34 +10,7 @@ import { JSON_PATH_FORMS, parseJsonPath } from "../../world/json_path.ts";
 import { type Input, openFile } from "../common/input_file.ts";
 import { UsageError } from "../common/mod.ts";
 import { partitionOrTopic, shellCommand, type ShellDeps } from "./parts.ts";
-
-/** Flags of `put`. */
-export interface PutFlags {
-  file?: string;
-  null?: boolean;
-  delimiter?: Uint8Array;
-  json?: boolean;
-  whole?: boolean;
-  /** The key of the messages that have none of their own. */
-  key?: string;
-  keySeparator?: Uint8Array;
-  keyField?: string;
-  /** Headers to add to all messages. */
-  header?: readonly { name: string; value: string }[];
-  tombstone?: boolean;
-  repartition?: boolean;
-  compression?: "gzip" | "zstd";
-  keepPartitions?: boolean;
-  timestampField?: string;
-  follow?: boolean;
-  rejects?: string;
-  resume?: boolean;
-  resend?: boolean;
-  restart?: boolean;
-  progress?: string;
-  keySchema?: string;
-  valueSchema?: string;
-}
+import type { PutFlags } from "./message_flags.ts";
 
 /** Selects standard input when used as the message or the file name. */
 const STANDARD_INPUT = "-";

@@ -6,7 +6,7 @@
 
 import type { Command } from "commander";
 import type { Cluster, FinalizedUpgrade } from "../../server/protocols/http/api.ts";
-import { problemLine } from "../../server/reports/problem.ts";
+import { problemLine } from "../../server/common/problem.ts";
 import { upgradeProblems } from "../../server/reports/upgrade_problems.ts";
 import { printableJson, printableText } from "../../world/mod.ts";
 import {

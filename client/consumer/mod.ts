@@ -19,8 +19,4 @@ export {
   type TailDeps,
   type TailOptions,
 } from "./tail.ts";
-export {
-  runTransaction,
-  type Transaction,
-  type TransactionOptions,
-} from "./transaction.ts";
+export { runTransaction, type Transaction, type TransactionOptions } from "./transaction.ts";

@@ -11,14 +11,8 @@ export { Dispatcher } from "./dispatcher.ts";
 export { type HttpOptions, type HttpRequest, HttpTransport } from "./http_transport.ts";
 export { NodeNetwork } from "./node_network.ts";
 export { NodeSelector } from "./node_selector.ts";
-export {
-  errorFrom,
-  readJson,
-  readMessage,
-  readOk,
-  type ResponseReader,
-  unexpectedResponseError,
-} from "./response_values.ts";
+export { readJson, readMessage, readOk } from "./response_values.ts";
 export { retry } from "./retry.ts";
+export { TextCommands } from "./text_commands.ts";
 export { TokenSource } from "./token_source.ts";
 export { HTTP_RESPONSE, VerifiedNetwork } from "./verified_network.ts";

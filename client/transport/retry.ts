@@ -5,9 +5,10 @@
  */
 
 import { Backoff } from "../../world/backoff.ts";
-import { type Clock, sleep } from "../../world/clock.ts";
+import type { Clock } from "../../world/clock.ts";
 import { OffsetMismatchError, OutcomeUnknownError } from "../common/errors.ts";
 import { isRetriable } from "./http_transport.ts";
+import { retry as retryWith } from "../../world/retry.ts";
 
 const BACKOFF: Readonly<Backoff> = new Backoff({ minMs: 50, maxMs: 2000 });
 
@@ -25,26 +26,23 @@ export interface RetryOptions {
 }
 
 /** Calls `send` until it succeeds, fails with a non-retriable error, or times out. */
-export async function retry<T>(send: () => Promise<T>, options: RetryOptions): Promise<T> {
+export function retry<T>(send: () => Promise<T>, options: RetryOptions): Promise<T> {
   const { clock, onRetry, signal, timeoutMs } = options;
   let unknown: OutcomeUnknownError | null = null;
   let sinceMs: number | null = null;
-  for (let failures = 1;; failures++) {
+  const delayMs = (error: unknown, failures: number) => {
+    // With an idempotency key, no attempt was committed: the node would have recognized the key.
+    if (error instanceof OffsetMismatchError) throw error;
+    if (error instanceof OutcomeUnknownError) unknown = error;
     const backoffMs = BACKOFF.ceilingMs(failures);
-    try {
-      return await send();
-    } catch (error) {
-      // With an idempotency key, no attempt was committed: the node would have recognized the key.
-      if (error instanceof OffsetMismatchError) throw error;
-      if (error instanceof OutcomeUnknownError) unknown = error;
-      const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());
-      // Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had
-      // no effect.
-      const mayRetry = (options.isRetriable ?? isRetriable)(error);
-      const limitMs = typeof timeoutMs === "number" ? timeoutMs : timeoutMs();
-      if (!mayRetry || failingMs + backoffMs > limitMs) throw unknown ?? error;
-      onRetry?.(error as Error, failingMs);
-    }
-    await sleep(clock, backoffMs, signal);
-  }
+    const failingMs = clock.nowMs() - (sinceMs ??= clock.nowMs());
+    // Prefer an earlier unknown outcome. Other errors guarantee only that their own attempt had no
+    // effect.
+    const mayRetry = (options.isRetriable ?? isRetriable)(error);
+    const limitMs = typeof timeoutMs === "number" ? timeoutMs : timeoutMs();
+    if (!mayRetry || failingMs + backoffMs > limitMs) throw unknown ?? error;
+    onRetry?.(error as Error, failingMs);
+    return backoffMs;
+  };
+  return retryWith(send, { clock, signal, delayMs });
 }

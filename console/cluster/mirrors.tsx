@@ -6,7 +6,7 @@
 
 import type { JSX } from "preact";
 import { useMemo, useRef } from "preact/hooks";
-import { shortenList } from "../../server/reports/problem.ts";
+import { shortenList } from "../../server/common/problem.ts";
 import { apiPath, type Mirror, type MirrorList, useMay, usePolled } from "../api/mod.ts";
 import { bytesText, count, counted, durationText, linkTo, LongTable, Notice } from "../ui/mod.ts";
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { fake } from "../../tests/helpers/fake.ts";
 import { type Logger, silentLogger } from "../../world/mod.ts";
 import { SimClock } from "../../tests/sim/world/mod.ts";
-import type { Broker, TopicDescription } from "../broker/mod.ts";
+import { type Broker, type TopicDescription, unavailableBroker } from "../broker/mod.ts";
 import { ForbiddenError, OutcomeUnknownError } from "../common/mod.ts";
 import { auditedBroker } from "./audited_broker.ts";
 import { AuditLog, FAILURE_CHARS_MAX, FAILURES_MAX } from "./audit_log.ts";
@@ -26,7 +26,10 @@ function audited(broker: Partial<Broker>) {
     ...broker,
   };
   const client = { client: "10.0.0.7:1", log: new AuditLog(logger, new SimClock()), user: "alice" };
-  return { lines, broker: auditedBroker(fake<Broker>(calls), client) };
+  return {
+    lines,
+    broker: auditedBroker({ ...unavailableBroker("not needed"), ...fake<Broker>(calls) }, client),
+  };
 }
 
 Deno.test("auditedBroker() records a REGISTER only if it changes something", async () => {

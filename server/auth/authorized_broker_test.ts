@@ -13,7 +13,7 @@ import {
 import { producedBatch } from "../../tests/helpers/records/mod.ts";
 import type { CallCost } from "../quotas/mod.ts";
 import { authorizedBroker } from "./authorized_broker.ts";
-import { COMMAND } from "./call_costs.ts";
+import { COMMAND } from "../calls/mod.ts";
 import type { Caller } from "./authorizer.ts";
 import { UserAcls } from "./user_acls.ts";
 import { visited } from "../../tests/helpers/visited.ts";

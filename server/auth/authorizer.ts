@@ -15,10 +15,12 @@ import {
   type Resource,
   resourceWord,
   UnauthenticatedError,
+  UnknownTopicError,
 } from "../common/mod.ts";
 import { INTERNAL_OFFSETS_TOPIC, isReservedId } from "../features/groups/offsets/mod.ts";
 import { topicOfPartition } from "../metadata/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
+import type { Acls } from "../calls/mod.ts";
 
 /** A principal that calls the broker, with its current ACLs. */
 export interface Caller {
@@ -50,29 +52,26 @@ export interface Caller {
 }
 
 /**
- * Authorization checks. A check returns the underlying broker, or throws `ForbiddenError` or
- * `UnauthenticatedError`. Nothing is cached, because ACLs can change at any time.
+ * Implements {@link Acls} for one caller. Nothing is cached, because ACLs can change at any time.
  */
-export class Authorizer {
+export class Authorizer implements Acls {
   readonly canDescribeTopic = (topic: string): boolean => this.may("describe", "topic", topic);
   readonly canDescribeGroup = (group: string): boolean => this.may("describe", "group", group);
-  readonly topic = (what: Operation, name: string): Broker => this.must(what, "topic", name);
-  readonly group = (what: Operation, name: string): Broker => this.must(what, "group", name);
-  readonly cluster = (what: Operation): Broker => this.must(what, "cluster", "");
-  /** Adds the caller as `owner`, whose quotas are charged for what the call creates or stores. */
-  readonly owned = <T>(options: T): T & Owned => ({ ...options, owner: this.caller.name });
+  readonly #broker: Broker;
 
   /** @param broker The underlying broker, without authorization. */
-  constructor(readonly broker: Broker, readonly caller: Caller) {}
+  constructor(broker: Broker, readonly caller: Caller) {
+    this.#broker = broker;
+  }
 
   may(operation: Operation, resource: Resource, name: string): boolean {
     return !this.caller.mustLogIn &&
       this.caller.may(operation, resource, aclNameOf(resource, name));
   }
 
-  must(operation: Operation, resource: Resource, name: string): Broker {
+  must(operation: Operation, resource: Resource, name: string): void {
     this.loggedIn();
-    if (this.may(operation, resource, name)) return this.broker;
+    if (this.may(operation, resource, name)) return;
     const { name: who } = this.caller;
     const shownName = asOneWord(nameOf(resource, name));
     const what = resource === "cluster" ? "the cluster" : `${resourceWord(resource)} ${shownName}`;
@@ -91,46 +90,66 @@ export class Authorizer {
     );
   }
 
-  /** Requires `read` on a group and its topics. */
-  readonly consumer = (group: string, topics: readonly string[]): Broker => {
+  topic(operation: Operation, name: string): void {
+    this.must(operation, "topic", name);
+  }
+
+  group(operation: Operation, name: string): void {
+    this.must(operation, "group", name);
+  }
+
+  cluster(operation: Operation): void {
+    this.must(operation, "cluster", "");
+  }
+
+  owned<T>(options: T): T & Owned {
+    return { ...options, owner: this.caller.name };
+  }
+
+  consumer(group: string, topics: readonly string[]): void {
     this.group("read", group);
     for (const topic of topics) this.topic("read", topic);
-    return this.broker;
-  };
+  }
+
+  async asWriter<T>(name: string, call: () => Promise<T>): Promise<T> {
+    this.topic("write", name);
+    const isAllowed = this.may("create", "topic", name) || this.#broker.partitions.isKnown(name) ||
+      await this.#broker.describeTopic(topicOfPartition(name)) !== null;
+    if (!isAllowed) throw new UnknownTopicError(name);
+    return await call();
+  }
 
   /**
-   * Requires `write` on the transactional id. ⛔ Reject the ids that the broker reserves for HTTP
+   * ⛔ Reject the ids that the broker reserves for HTTP
    * transactions. A producer with such an id would fence another client's transaction and erase its
    * stored result.
    */
-  readonly producer = (id: string): Broker => {
+  producer(id: string): void {
     this.must("write", "transactionalId", id);
-    if (!isReservedId(id)) return this.broker;
+    if (!isReservedId(id)) return;
     const text = `invalid transactional id ${id}: the prefix $ is reserved`;
     throw new ForbiddenError("transactionalId", text);
-  };
+  }
 
-  /** Requires authentication, if it is enabled, but no ACL. */
-  readonly loggedIn = (): Broker => {
-    if (!this.caller.mustLogIn) return this.broker;
+  loggedIn(): void {
+    if (!this.caller.mustLogIn) return;
     const advice = this.caller.name === ANONYMOUS
       ? "log in first"
       : "the login has expired or was revoked, so log in again";
     throw new UnauthenticatedError(`password required: ${advice}`);
-  };
+  }
 
-  readonly superuser = (): Broker => {
+  superuser(): void {
     this.loggedIn();
-    if (this.caller.mayChangeUsers) return this.broker;
+    if (this.caller.mayChangeUsers) return;
     this.must("alter", "cluster", "");
     throw new ForbiddenError(
       "cluster",
       "the first user must be created on a node's host, using its data directory: " +
         "walrus cli --data-dir <path> users add <name>",
     );
-  };
+  }
 
-  /** Like {@link must}, but returns the error. Returns `null` if the operation is authorized. */
   rejectionOf(operation: Operation, resource: Resource, name: string): Error | null {
     try {
       this.must(operation, resource, name);

@@ -7,18 +7,6 @@
 import type { PartitionRow, SettingChanges, SettingValues } from "../common/mod.ts";
 import type { Assignments } from "../metadata/mod.ts";
 
-/** The readable offset range of a partition. */
-export interface TopicOffsets {
-  logStartOffset: number;
-  highWatermark: number;
-  /**
-   * The first offset of the oldest open transaction, or the high watermark. It bounds
-   * `read_committed`.
-   */
-  lastStableOffset: number;
-  topicId: string;
-}
-
 /** A node and its advertised client address. */
 export interface ClientNode {
   readonly id: number;

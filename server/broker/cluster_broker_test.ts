@@ -4,7 +4,7 @@ import { silentJobs } from "../../tests/helpers/silent_jobs.ts";
 import { SeededRandom, SimClock } from "../../tests/sim/world/mod.ts";
 import { groupsFeature } from "../features/groups/feature.ts";
 import type { Features } from "../features/mod.ts";
-import { type BrokerDeps, ClusterBroker } from "./cluster_broker.ts";
+import { type BrokerDeps, type ClusterBroker, createBroker } from "./cluster_broker.ts";
 import { IsolationDetector, type IsolationDetectorDeps } from "./isolation_detector.ts";
 import {
   InvalidSettingError,
@@ -136,8 +136,10 @@ class StaleNode {
       queues: unused,
       keyLookup: unused,
       mirror: unused,
+      backup: unused,
+      salvage: unused,
     });
-    this.broker = new ClusterBroker({ ...deps, features, logger: silentLogger });
+    this.broker = createBroker({ ...deps, features, logger: silentLogger });
   }
 
   #learn(): void {

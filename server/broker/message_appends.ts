@@ -11,7 +11,7 @@
 import { createHash } from "node:crypto";
 import { partitionOfKey } from "../../wire/mod.ts";
 import { type Crc32c, TooLargeError } from "../../storage/mod.ts";
-import { type Clock, sleep } from "../../world/mod.ts";
+import { type Clock, retry } from "../../world/mod.ts";
 import {
   errorCodeOf,
   OutcomeUnknownError,
@@ -348,23 +348,20 @@ export async function appendBatch(
   const batch = encodeBatch(deps, writer, producer);
   if (producer === undefined) return await appends.append(partition, batch);
   const untilMs = clock.nowMs() + SLOWED_KEY.waitMsMax;
-  for (;;) {
+  const delayMs = (error: unknown) => {
+    if (errorCodeOf(error) === "outOfOrderSequence") throw new KeyReusedError();
+    const { message } = error as Error;
+    if (!message.includes(TOO_MANY_PRODUCERS)) throw error;
+    const leftMs = untilMs - clock.nowMs();
+    if (leftMs > 0) return SLOWED_KEY.pauseMsMin + leftMs / SLOWED_KEY.pauseDivisor;
+    const { topic } = parsePartitionName(partition);
+    throw new UnavailableError(`topic ${topic}: ${message.replace(/^unavailable: /, "")}`);
+  };
+  return await retry(() => {
     // An idempotency key has only this batch in the partition.
     setSequenceHint(batch, "isOldest");
-    try {
-      return await appends.append(partition, batch);
-    } catch (error) {
-      if (errorCodeOf(error) === "outOfOrderSequence") throw new KeyReusedError();
-      const { message } = error as Error;
-      if (!message.includes(TOO_MANY_PRODUCERS)) throw error;
-      const leftMs = untilMs - clock.nowMs();
-      if (leftMs <= 0) {
-        const { topic } = parsePartitionName(partition);
-        throw new UnavailableError(`topic ${topic}: ${message.replace(/^unavailable: /, "")}`);
-      }
-      await sleep(clock, SLOWED_KEY.pauseMsMin + leftMs / SLOWED_KEY.pauseDivisor);
-    }
-  }
+    return appends.append(partition, batch);
+  }, { clock, delayMs });
 }
 
 /** Encodes a batch. @throws {TooLargeError} if it exceeds the frame limit. */

@@ -3,7 +3,7 @@
  * and `cluster_broker.ts` implements it. The other files administer topics, nodes, users and
  * settings.
  *
- * Uses reports, features, cluster, partitions and metadata.
+ * Uses reports, features, cluster, controller and metadata.
  *
  * @module
  */

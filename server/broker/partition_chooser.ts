@@ -9,6 +9,7 @@ import { partitionOfKey } from "../../wire/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import { PartitionRequiredError } from "../common/mod.ts";
 import { canonicalName, type MetadataState, retentionOf, type TopicInfo } from "../metadata/mod.ts";
+import { type CallTable, FREE, onTopic } from "../calls/mod.ts";
 
 /**
  * Time for which an earlier partition count is recent, in milliseconds. It outlasts the state of an
@@ -151,3 +152,41 @@ export class TopicPartitions implements PartitionChooser {
 function isTopic(name: string): boolean {
   return !name.includes("/");
 }
+
+const LOCAL = { cost: FREE, isLocalRead: true } as const;
+
+/** Name resolution succeeds on an unavailable node. The call that uses the partition fails. */
+export const PARTITION_CALLS: CallTable<PartitionChooser> = {
+  isKnown: { ...LOCAL, run: ({ api }, name) => api.isKnown(name), whenUnavailable: () => true },
+  retentionMsOf: {
+    ...LOCAL,
+    run({ acls, api }, name) {
+      acls.topic("write", name);
+      return api.retentionMsOf(name);
+    },
+    whenUnavailable: () => null,
+  },
+  allOf: {
+    ...LOCAL,
+    needs: onTopic("describe"),
+    whenUnavailable: (_, name) => Promise.resolve([name]),
+  },
+  onlyOf: {
+    ...LOCAL,
+    needs: onTopic("describe"),
+    whenUnavailable: (_, name) => Promise.resolve(name),
+  },
+  // This call only chooses a partition. The append itself is authorized.
+  forConnection: {
+    ...LOCAL,
+    run: ({ api }, name, connection) => api.forConnection(name, connection),
+    whenUnavailable: (_, name) => name,
+  },
+  forKey: {
+    ...LOCAL,
+    run: ({ acls, api }, name, message) =>
+      acls.asWriter(name, () => api.forKey(name, acls.owned(message))),
+    whenUnavailable: (_, name) => Promise.resolve(name),
+  },
+  recentCounts: { ...LOCAL, needs: onTopic("write") },
+};

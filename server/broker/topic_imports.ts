@@ -19,7 +19,7 @@ import {
   RecordBatchBuilder,
   RecordReader,
 } from "../../storage/mod.ts";
-import { sleep, type Timer } from "../../world/mod.ts";
+import { retry, type Timer } from "../../world/mod.ts";
 import {
   forEachConcurrently,
   OutcomeUnknownError,
@@ -37,6 +37,7 @@ import { ImportedConsumers, type PartitionConsumers } from "./imported_consumers
 import type { GroupsFeature } from "../features/groups/feature.ts";
 import type { TopicAdmin } from "./topic_admin.ts";
 import type { NodeContext } from "../features/mod.ts";
+import { type CallTable, FREE, onCluster, specText } from "../calls/mod.ts";
 
 /**
  * Import generations range from this value to twice this value. Compaction generations start at 1.
@@ -278,16 +279,17 @@ export class TopicImports implements ImportApi {
       };
       // ⛔ Retry until the outcome is known. The logs may be deleted only if the command was
       // rejected.
-      while (!this.#isStopped) {
-        try {
-          await metadata.propose(command);
-          this.#imports.delete(id);
-          return;
-        } catch (error) {
-          if (error instanceof RejectedError) throw error;
-          await sleep(clock, RETRY_MS);
-        }
-      }
+      const delayMs = (error: unknown) => {
+        if (error instanceof RejectedError) throw error;
+        return RETRY_MS;
+      };
+      const isImported = await retry(async () => {
+        if (this.#isStopped) return false;
+        await metadata.propose(command);
+        this.#imports.delete(id);
+        return true;
+      }, { clock, delayMs });
+      if (isImported) return;
     } catch (error) {
       await this.#delete(id);
       throw error;
@@ -428,3 +430,17 @@ function tooManySegments(): RejectedError {
       `increase segment.bytes, or reduce the offset gaps`,
   );
 }
+
+/** Only superusers import, because the batches bypass the validation and quotas of producers. */
+export const IMPORT_CALLS: CallTable<ImportApi> = {
+  begin: {
+    async run({ acls, api }, name, spec) {
+      acls.cluster("alter");
+      return await api.begin(name, spec, acls.owned({}));
+    },
+    audit: (name, spec) => ["import topic", name, specText(spec)],
+  },
+  append: { needs: onCluster("alter"), cost: FREE },
+  addConsumers: { needs: onCluster("alter"), cost: FREE },
+  finish: { needs: onCluster("alter") },
+};

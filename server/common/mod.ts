@@ -37,3 +37,6 @@ export * from "./transactions.ts";
 export * from "./varint.ts";
 export * from "./login_throttle.ts";
 export * from "./external_identity.ts";
+export * from "./problem.ts";
+export * from "./sampled_series.ts";
+export * from "./shared_reports.ts";

@@ -38,40 +38,6 @@ export interface PartitionRow extends TopicPartition {
   recovering: boolean;
 }
 
-/** The status of a node, from the responding node's point of view. */
-export interface NodeReport {
-  id: number;
-  /** The advertised address for clients. */
-  address: string;
-  /** The advertised address for other nodes. */
-  raftAddress: string;
-  /** The node's `--zone`, or `null` if it has none. */
-  zone: string | null;
-  /** The node's host, or `null` if it is unknown. */
-  machine: string | null;
-  /** The node's role in the metadata Raft group. */
-  raftRole: "leader" | "voter" | "learner" | "none";
-  /** Whether the responding node can reach it. */
-  isLive: boolean;
-  /** Whether the node is being drained for removal. */
-  isDraining: boolean;
-  /**
-   * Whether an operator has declared the node permanently lost, along with any data that only it
-   * has.
-   */
-  isDeclaredLost: boolean;
-  /** Number of open segments that the node leads. */
-  leaderCount: number;
-  /** Number of segment replicas on the node. */
-  replicaCount: number;
-  /** The release that the node ran at its last start. */
-  version: string;
-  /** The commit of that release. */
-  build: string;
-  /** The newest metadata version that the release supports. */
-  maxMetadataVersion: number;
-}
-
 /** One partition of a topic. */
 export interface TopicPartition {
   topic: string;
@@ -202,26 +168,3 @@ export interface UserReport {
   readonly quota: Quota;
   readonly acls: readonly AclBinding[];
 }
-
-/**
- * The open and completing transactions, oldest first. `Transaction` in the HTTP API documents the
- * fields.
- */
-export type TransactionsReport = readonly {
-  transactionalId: string | null;
-  producerId: string;
-  version: string;
-  owner: string | null;
-  state: "open" | "committing" | "aborting" | "hanging";
-  openMs: number;
-  timeoutMs: number | null;
-  partitions: readonly string[];
-  groups: readonly string[];
-  waiting: readonly {
-    partition: string;
-    lastStableOffset: number;
-    messageCount: number;
-    groups: readonly string[] | null;
-    queues: readonly string[];
-  }[];
-}[];

@@ -1,12 +1,22 @@
 /**
- * Partition operations that work on any node, regardless of where the segments are. All protocols
- * share one append path (`append/`), one read path (`read/`, cached in `cache/`) and one long poll
- * (`wait/`). `routing/` calls the leader with retries. Uses `server/metadata/`,
- * `server/replication/`, `server/records/` and `server/rpc/`.
+ * The controller: the data path of a node. It serves any partition, wherever its segments are, and
+ * knows no feature. All protocols enter through three files:
+ *
+ * | file | calls | continues in |
+ * | ---- | ----- | ------------ |
+ * | `append.ts` | produce and `PUT` | `append/`, and then `replication/leader/` |
+ * | `fetch.ts` | reads at an offset, and offset lookups | `read/`, `cache/` and `wait/` |
+ * | `consume.ts` | `GET` | `read/consume.ts` |
+ *
+ * `routing/` calls a partition's leader, with retries. Uses `replication/`, `metadata/`, `records/`
+ * and `rpc/`.
  *
  * @module
  */
 
+export * from "./append.ts";
+export * from "./consume.ts";
+export * from "./fetch.ts";
 export * from "./append/mod.ts";
 export * from "./cache/mod.ts";
 export * from "./endpoints.ts";

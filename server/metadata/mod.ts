@@ -3,6 +3,7 @@
  *
  * - `metadata.ts` is the interface for the other components of a node.
  * - `state.ts` is the deterministic state machine, and `command.ts` defines its commands.
+ *   `node_commands.ts`, `topic_commands.ts` and `segment_commands.ts` apply them.
  * - Each subfolder has the state of one feature. Nodes, topics and segments are at the top.
  * - `machine.ts` connects the state to Raft, and `snapshot.ts` encodes it.
  *
@@ -31,6 +32,7 @@ export * from "./snapshot_size.ts";
 export * from "./state.ts";
 export * from "./outcome.ts";
 export * from "./segment_numbers.ts";
+export { EARLIER_COUNTS_MAX } from "./topic_commands.ts";
 export * from "./topic_id.ts";
 export * from "./topic_settings.ts";
 export * from "./versions.ts";

@@ -6,9 +6,9 @@ import {
   FAILURE_TIMEOUT_MS_DEFAULT,
   NODE_SETTINGS,
   type NodeConfig,
+  problemLine,
 } from "../common/mod.ts";
 import { jobProblems } from "../reports/job_problems.ts";
-import { problemLine } from "../reports/problem.ts";
 import { startNode } from "./start_node.ts";
 
 function configOf(

@@ -282,11 +282,11 @@ function notifySegments({ housekeeping, segments }: Components, change: Change |
   if (change === null) {
     // A snapshot doesn't list what was removed, so check everything.
     segments.metadataChanged();
-    segments.replicas.segmentsRemoved(null);
+    segments.replicas.cleaner.segmentsRemoved(null);
   } else if (change.kind === "partition") {
     segments.partitionChanged(change.partition, change.segment);
   } else if (change.kind === "gone") {
-    segments.replicas.segmentsRemoved(change.partition);
+    segments.replicas.cleaner.segmentsRemoved(change.partition);
   } else if (change.kind === "node" || change.kind === "reassignment") {
     housekeeping.checkSegments();
   }

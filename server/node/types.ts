@@ -12,9 +12,9 @@ import type { Broker } from "../broker/mod.ts";
 import type { BackgroundJobs } from "../common/mod.ts";
 import type { MetadataState } from "../metadata/mod.ts";
 import type { MetricRegistry } from "../metrics/mod.ts";
-import type { BucketReport } from "../reports/mod.ts";
 import type { StorageQuotas } from "../quotas/mod.ts";
 import type { Segments } from "../replication/mod.ts";
+import type { BucketReport } from "../features/backup/mod.ts";
 
 export type { NodeWorld } from "./wiring/node_world.ts";
 

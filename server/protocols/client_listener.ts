@@ -25,12 +25,13 @@ import {
   type MemoryBudget,
   type RequestBugs,
   type Reservation,
+  SharedReports,
   UnavailableError,
   wireMessage,
   withLimit,
 } from "../common/mod.ts";
 import { capacityIn, Shares, type UserQuotas } from "../quotas/mod.ts";
-import { type ClientTable, SharedReports } from "../reports/mod.ts";
+import type { ClientTable } from "../reports/mod.ts";
 import { defineRowMetrics, gauge, type LimitUse, type Metrics } from "../metrics/mod.ts";
 import { BufferBudget } from "./buffer_budget.ts";
 import { ClientConnection } from "./client_connection.ts";

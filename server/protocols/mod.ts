@@ -3,8 +3,8 @@
  * protocol is detected from a connection's first bytes. A session for that protocol then translates
  * between bytes and broker calls.
  *
- * The sessions are in `text/`, `kafka/` and `http/`, which depend on this module. `server/node/node.ts`
- * wires them in.
+ * The sessions are in `text/`, `kafka/` and `http/`, which depend on this module.
+ * `server/node/node.ts` wires them in.
  *
  * @module
  */

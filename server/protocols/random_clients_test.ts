@@ -14,8 +14,8 @@ import {
   silentLogger,
   sleep,
 } from "../../world/mod.ts";
-import { SeededRandom, SimClock, SimNetwork } from "../../tests/sim/world/mod.ts";
-import { type Broker, unavailableBroker } from "../broker/mod.ts";
+import { SeededRandom, SimNetwork } from "../../tests/sim/world/mod.ts";
+import type { Broker } from "../broker/mod.ts";
 import { type AclBinding, MemoryBudget, RequestBugs, UnauthenticatedError } from "../common/mod.ts";
 import { DecompressionBudget } from "../records/mod.ts";
 import { producedBatch } from "../../tests/helpers/records/mod.ts";
@@ -27,9 +27,9 @@ import { openHttp } from "./http/mod.ts";
 import { encodeRequest, type SentRequest } from "./kafka/client/mod.ts";
 import type { ApiName } from "./kafka/frames.ts";
 import { openKafka } from "./kafka/mod.ts";
-import { MemoryBroker } from "../../tests/helpers/kafka/mod.ts";
 import { openText } from "./text/mod.ts";
 import { testAccess } from "../../tests/helpers/protocols/mod.ts";
+import { startedCluster } from "../../tests/sim/directed_cluster.ts";
 
 const MAX_FRAME_BYTES = 100_000;
 const CLIENTS = 30;
@@ -89,13 +89,14 @@ class Users {
   }
 }
 
-/** An in-memory broker with append latency. */
-function slowBroker(clock: Clock, random: SeededRandom): { broker: Broker; memory: MemoryBroker } {
-  const memory = new MemoryBroker();
-  const unavailable = unavailableBroker("not needed");
+/** Adds latency and full disks to the appends of a broker. */
+function slowBroker(
+  real: Broker,
+  { clock, random }: { clock: Clock; random: SeededRandom },
+): Broker {
   const wait = () => sleep(clock, random.below(20));
-  const own: Partial<Broker> = {
-    partitions: unavailable.partitions,
+  return {
+    ...real,
     async put() {
       await wait();
       return 0;
@@ -114,14 +115,6 @@ function slowBroker(clock: Clock, random: SeededRandom): { broker: Broker; memor
       return { done, cancel: resolve };
     },
   };
-  const broker = new Proxy(unavailable as Broker, {
-    get: (_target, name) => {
-      const owner = name in own ? own : name in memory ? memory : unavailable;
-      const value = (owner as Record<string | symbol, unknown>)[name];
-      return typeof value === "function" ? value.bind(owner) : value;
-    },
-  });
-  return { broker, memory };
 }
 
 /** Generates random requests of one protocol, some of them invalid. */
@@ -257,11 +250,11 @@ async function act(
 
 async function run(seed: number): Promise<void> {
   const random = new SeededRandom(seed);
-  const clock = new SimClock();
+  const { clock, machines } = await startedCluster(`${seed}`, { nodes: 1 });
   const windowBytes = random.pick([50, 500, 20_000, 256 * 1024]);
   const network = new SimNetwork(clock, random.fork("network"), { windowBytes });
-  const { broker, memory } = slowBroker(clock, random.fork("broker"));
-  await memory.createTopic("t", { partitions: 1, settings: {} });
+  const broker = slowBroker(machines[0]!.node!.broker, { clock, random: random.fork("broker") });
+  await clock.settle(broker.register("t"));
   const users = new Users();
   const faults: string[] = [];
   const parts = {

@@ -6,13 +6,12 @@
 
 import type { Clock, Scheduler } from "../../world/mod.ts";
 import type { Shares } from "../quotas/mod.ts";
-import type { SharedReports } from "../reports/mod.ts";
 import type { Access } from "../auth/mod.ts";
 import type { BufferBudget } from "./buffer_budget.ts";
 import type { ClientConnection } from "./client_connection.ts";
 import type { ConnectionGuard } from "./connection_guard.ts";
 import type { StartGate } from "./start_gate.ts";
-import type { MemoryBudget, MemoryPool } from "../common/mod.ts";
+import type { MemoryBudget, MemoryPool, SharedReports } from "../common/mod.ts";
 
 /** Maximum buffer memory of an idle session, in bytes. */
 export const IDLE_SESSION_BYTES_MAX: number = 12 * 1024;

@@ -5,7 +5,7 @@
  *   (`protocols/client_connection.ts`), so protocol sessions don't have to.
  * - `storage_quotas.ts` limits the rate at which a user's requests write internal state, such as
  *   committed offsets. The components that write the state charge the quota, and the broker
- *   throttles the user (`auth/call_costs.ts`).
+ *   throttles the user (`calls/costs.ts`).
  * - `shares.ts` divides a global limit, such as the partition limit, among users.
  * - `state_shares.ts` divides the memory for groups and transactional ids, and rejects new ones
  *   early, so that existing ones can still grow.

@@ -7,28 +7,29 @@
 
 import { suggestCommand } from "../../world/mod.ts";
 import { counted } from "../../world/units.ts";
-import { LOST_QUORUM_ADVICE, type NodeReport } from "../common/mod.ts";
+import {
+  type ClusterProblem,
+  listNames,
+  LOST_QUORUM_ADVICE,
+  NAMED_MAX,
+  spanText,
+  storageFailureOf,
+  withRunbook,
+} from "../common/mod.ts";
 import { chooseVoters, Topology } from "../cluster/placement/mod.ts";
-import { backupProblems } from "./backup_problems.ts";
 import { jobProblems } from "./job_problems.ts";
 import { accessProblems, certificateProblems, loginProblems } from "./security_problems.ts";
 import { limitProblems } from "./limit_problems.ts";
 import type { AffectedSegments, UnhealthyPartitions } from "./unhealthy_partitions.ts";
 import type { NodeStatus } from "./node_status.ts";
 import type { ClusterOverview } from "./overview_report.ts";
-import {
-  type ClusterProblem,
-  listNames,
-  NAMED_MAX,
-  spanText,
-  storageFailureOf,
-  withRunbook,
-} from "./problem.ts";
 import { settingProblem } from "./setting_problems.ts";
 import { upgradeProblems } from "./upgrade_problems.ts";
-import { damageProblems } from "./damage_problems.ts";
-import { mirrorProblems } from "./mirror_problems.ts";
 import { DECISIONS_FORMAT } from "../features/queues/mod.ts";
+import { mirrorProblems } from "../features/mirror/mod.ts";
+import { backupProblems } from "../features/backup/mod.ts";
+import { damageProblems } from "../features/salvage/mod.ts";
+import type { NodeReport } from "./node_report_schema.ts";
 
 /** Duration from which `check` notes a saturation, in milliseconds. */
 const SATURATED_MS_MIN = 30_000;

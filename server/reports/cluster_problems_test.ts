@@ -1,5 +1,4 @@
 import { deepStrictEqual, match, strictEqual } from "node:assert/strict";
-import type { NodeReport } from "../common/mod.ts";
 import {
   lossProblems,
   nodeProblems,
@@ -7,6 +6,7 @@ import {
   replicaProblems,
 } from "./cluster_problems.ts";
 import { UnhealthyPartitions } from "./unhealthy_partitions.ts";
+import type { NodeReport } from "./node_report_schema.ts";
 
 function node(
   id: number,

@@ -5,7 +5,7 @@
  */
 
 import type { NodeStatus } from "./node_status.ts";
-import { type ClusterProblem, spanText } from "./problem.ts";
+import { type ClusterProblem, spanText } from "../common/mod.ts";
 
 /** Returns one problem for each failing or stalled job of a node. */
 export function jobProblems({ id, jobs }: NodeStatus): ClusterProblem[] {

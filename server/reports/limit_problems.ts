@@ -6,7 +6,7 @@
  */
 
 import type { NodeStatus } from "./node_status.ts";
-import type { ClusterProblem } from "./problem.ts";
+import type { ClusterProblem } from "../common/mod.ts";
 
 /** Fraction of a limit above which `check` and the alert warn. */
 export const LIMIT_WARNING_RATIO = 0.5;

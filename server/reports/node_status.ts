@@ -11,7 +11,11 @@
 import type { RaftNode } from "../../raft/mod.ts";
 import type { LogStore } from "../../storage/mod.ts";
 import type { Clock } from "../../world/mod.ts";
-import type { BackupStatus, BucketHealth } from "../features/backup/mod.ts";
+import {
+  type BucketReport,
+  type TieredStorageReport,
+  tieredStorageReport,
+} from "../features/backup/mod.ts";
 import {
   type BackgroundJobReport,
   type BackgroundJobs,
@@ -37,14 +41,9 @@ import type { AppendMeter, AppendReport, FlowControl, Segments } from "../replic
 import { defineService, type Endpoints, type Peers, rpc, serve } from "../rpc/mod.ts";
 import type { PlacementView } from "./misplaced_segments.ts";
 import { type AccessReport, accessReport } from "./security_problems.ts";
-import { type TieredStorageReport, tieredStorageReport } from "./tiered_storage_report.ts";
-import type { WaitingPartition } from "./transactions_report.ts";
 import type { DamagedSegment } from "../features/salvage/mod.ts";
-import { briefReport } from "./mirror_problems.ts";
-import type { MirrorReport } from "../features/mirror/mod.ts";
-
-/** A node's bucket health, and the last backup status that it received. */
-export type BucketReport = BucketHealth & BackupStatus;
+import { briefReport, type MirrorReport } from "../features/mirror/mod.ts";
+import type { WaitingPartition } from "../features/transactions/mod.ts";
 
 /** The status that a node reports about itself. */
 export interface NodeStatus {

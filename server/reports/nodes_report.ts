@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { NodeReport } from "../common/mod.ts";
 import type { RaftStatus } from "../../raft/mod.ts";
 import { formatAddress } from "../../world/mod.ts";
 import {
@@ -14,6 +13,7 @@ import {
   openSegmentOf,
 } from "../metadata/mod.ts";
 import { defineRowMetrics, gauge, type Metrics } from "../metrics/mod.ts";
+import type { NodeReport } from "./node_report_schema.ts";
 
 export function nodesReport(
   state: MetadataState,

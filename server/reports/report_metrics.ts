@@ -10,9 +10,9 @@ import { metadataMetrics } from "./metadata_metrics.ts";
 import { placementMetrics, type PlacementView } from "./misplaced_segments.ts";
 import { nodeMetrics, type StatusDeps } from "./node_status.ts";
 import { peerMetrics } from "./nodes_report.ts";
-import { tieredStorageMetrics } from "./tiered_storage_report.ts";
 import { partitionMetrics } from "./topics_report.ts";
-import { transactionMetrics, type WaitingPartition } from "./transactions_report.ts";
+import { tieredStorageMetrics } from "../features/backup/mod.ts";
+import { transactionMetrics, type WaitingPartition } from "../features/transactions/mod.ts";
 
 /** The node state that reports read. */
 export type ReportDeps = StatusDeps & PlacementView & { isLive: (node: number) => boolean };

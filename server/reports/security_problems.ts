@@ -5,9 +5,16 @@
  */
 
 import { suggestCommand } from "../../world/mod.ts";
-import { aclsText, ANONYMOUS, resourceText } from "../common/mod.ts";
+import {
+  aclsText,
+  ANONYMOUS,
+  type ClusterProblem,
+  listNames,
+  NAMED_MAX,
+  resourceText,
+  spanText,
+} from "../common/mod.ts";
 import { LOGIN_SOURCES, type MetadataState } from "../metadata/mod.ts";
-import { type ClusterProblem, listNames, NAMED_MAX, spanText } from "./problem.ts";
 
 const DAY_MS = 86_400_000;
 /**

@@ -14,7 +14,7 @@ import {
   settingConflictsOf,
   TOPIC_DEFAULTS,
 } from "../metadata/mod.ts";
-import { type ClusterProblem, listNames, problemLine } from "./problem.ts";
+import { type ClusterProblem, listNames, problemLine } from "../common/mod.ts";
 
 /**
  * Describes a conflict. No data is at risk, so it is a note, unless it holds back the cleanup of

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { NodeReport } from "../common/mod.ts";
-import type { ClusterProblem } from "./problem.ts";
+import type { ClusterProblem } from "../common/problem.ts";
+import type { NodeReport } from "./node_report_schema.ts";
 
 /** A node, and the program that it ran at its last start. */
 export type NodeBuildReport = Pick<NodeReport, "build" | "id" | "maxMetadataVersion" | "version">;

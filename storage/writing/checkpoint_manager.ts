@@ -42,7 +42,6 @@ import { isNoSpace } from "./extent_placer.ts";
 import {
   alignExtent,
   copyLogImage,
-  type DataFile,
   Extent,
   type ExtentImage,
   type LogImage,
@@ -52,23 +51,7 @@ import type { LogState } from "./log_state.ts";
 import type { Reserve } from "./reserve.ts";
 import { bodyBytesOf } from "./staging.ts";
 import type { StoreDeps } from "./store_parts.ts";
-
-/**
- * The store creates its next data file in advance only once it is this many times `fileBytesMin` in
- * size. A smaller store may never need another file.
- */
-const GROW_AHEAD_FILES_MIN = 4;
-/**
- * Minimum size of a data file that is created in advance, in maximum-size extents. It applies while
- * several logs write directly to their extents. A commit must sync each file that it writes, and in
- * a large file, those logs' current extents are together for most of the time.
- */
-const SHARED_FILE_EXTENTS_MIN = 16;
-/**
- * Backoff after a failure to create a file in advance, in milliseconds. On a full disk, every
- * commit would retry.
- */
-const GROW_AHEAD_RETRY_MS = 1000;
+import { FileUpkeep } from "./file_upkeep.ts";
 
 /**
  * Bytes that a cycle copies from the journal to the logs' extents, per byte that the previous cycle
@@ -133,6 +116,7 @@ const NO_REPLAY_START: ReplayStart = { serial: 0, extent: null, bytes: 0 };
  * after a cycle.
  */
 export class CheckpointManager {
+  readonly upkeep: FileUpkeep;
   readonly #store: StoreDeps;
   readonly #options: CheckpointManagerOptions;
   /**
@@ -167,10 +151,7 @@ export class CheckpointManager {
   #isOverdue = false;
   /** The journal byte counter before the last cycle. */
   #seenJournalBytes = 0;
-  #background: Promise<void> = Promise.resolve();
   #writing: Promise<void> = Promise.resolve();
-  /** Earliest time to create a file in advance. `Infinity` while a creation is in progress. */
-  #growAheadAtMs = -Infinity;
   /**
    * Whether logs with much data in the journal get it copied to their extents between checkpoints.
    * After such a copy runs out of disk space, this is false until the next checkpoint starts,
@@ -184,8 +165,6 @@ export class CheckpointManager {
   /** See {@link writeNow}. */
   #isRequested = false;
   #writeFailure: unknown = null;
-  /** Empty data files whose deletion failed. */
-  readonly #failedRemovals: DataFile[] = [];
   /** Number of checkpoints and journal epochs that this process has started. */
   serial = 0;
   /** The store's group commit. Set by the store after construction. */
@@ -194,6 +173,7 @@ export class CheckpointManager {
   constructor(store: StoreDeps, options: CheckpointManagerOptions) {
     this.#store = store;
     this.#options = options;
+    this.upkeep = new FileUpkeep(store, () => this.commit.failure !== null);
     const { files } = store;
     for (const image of options.heldExtents) {
       const extent = new Extent({ ...image, file: files.get(image.fileNumber) });
@@ -269,7 +249,7 @@ export class CheckpointManager {
       );
       this.freeReleased(cycle);
     }
-    this.#maybeGrowAhead(cycle);
+    this.upkeep.maybeGrowAhead(cycle, this.#options.layout.bypassingCount);
     const { reserve } = this.#options;
     reserve.setJournaledBytes(this.commit.journaled.bytes);
     if (this.#isEpochExhausted) this.commit.requestNewEpoch();
@@ -367,69 +347,12 @@ export class CheckpointManager {
   freeReleased(cycle: Cycle): void {
     for (const range of cycle.releases) this.#store.files.release(range);
     cycle.releases.length = 0;
-    this.deleteUnused();
-  }
-
-  /** Deletes empty data files in the background. */
-  deleteUnused(): void {
-    const { files, logger } = this.#store;
-    for (const file of files.takeUnused()) {
-      const remove = async () => {
-        if (this.commit.failure === null) await files.remove(file);
-      };
-      this.#background = this.#background.then(remove).catch((error) => {
-        this.#failedRemovals.push(file);
-        logger.log("warn", "failed to delete an empty data file", {
-          file: file.name,
-          error: String(error),
-        });
-      });
-    }
-  }
-
-  /**
-   * Waits until the empty data files are deleted, and retries those that failed.
-   * @throws {DiskError}
-   */
-  async finishRemovals(): Promise<void> {
-    await this.#background;
-    for (; this.#failedRemovals.length > 0; this.#failedRemovals.shift()) {
-      await this.#store.files.remove(this.#failedRemovals[0]!);
-    }
-  }
-
-  /** Creates the next data file in advance, so that no cycle has to wait for it. */
-  #maybeGrowAhead(cycle: Cycle): void {
-    const { clock, files, limits } = this.#store;
-    if (files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
-    // Creating a file needs an fsync, which waits while a checkpoint flushes the page cache. Under
-    // a heavy load without syncs, the free space must last for that long.
-    const isStreaming = !cycle.isAnySynced && cycle.pendingBytes >= limits.cycleBytesMin;
-    const hasSpace = isStreaming
-      ? files.freeBytes >= Math.min(limits.checkpointEveryBytes, files.totalBytes) / 2
-      : files.hasCapacityFor(2 * limits.extentBytesMax);
-    if (hasSpace || clock.nowMs() < this.#growAheadAtMs) return;
-    this.#growAheadAtMs = Infinity;
-    // A commit syncs each file that it writes, so the next extents of all busy logs should share
-    // one.
-    const { bypassingCount } = this.#options.layout;
-    const extents = Math.max(2 * bypassingCount, bypassingCount > 1 ? SHARED_FILE_EXTENTS_MIN : 0);
-    const wantedBytes = isStreaming ? limits.checkpointEveryBytes : extents * limits.extentBytesMax;
-    const growing = files.grow(limits.extentBytesMax, { wantedBytes }).then(
-      () => {
-        this.#growAheadAtMs = -Infinity;
-      },
-      // If the disk is full, the append that needs the space reports it.
-      () => {
-        this.#growAheadAtMs = clock.nowMs() + GROW_AHEAD_RETRY_MS;
-      },
-    );
-    this.#background = this.#background.then(() => growing);
+    this.upkeep.deleteUnused();
   }
 
   /** Resolves when all background work has finished. */
   async idle(): Promise<void> {
-    await this.#background;
+    await this.upkeep.idle();
     await this.#writing;
     await this.#options.checkpointWriter.idle();
     await this.#options.reserve.idle();
@@ -467,7 +390,7 @@ export class CheckpointManager {
   async start(): Promise<void> {
     try {
       await this.begin(null);
-      this.deleteUnused();
+      this.upkeep.deleteUnused();
     } catch (error) {
       if (!isNoSpace(error)) throw error;
       this.#logFull();

@@ -183,7 +183,7 @@ export class Eraser {
     if (commit.failure !== null) throw commit.failure;
     // A sealed log can become cold only after its stale ranges are erased.
     this.#isNeeded ||= cold.hasSealed;
-    if (!this.#isNeeded) return await checkpoints.finishRemovals();
+    if (!this.#isNeeded) return await checkpoints.upkeep.finishRemovals();
     this.#isNeeded = false;
     this.#canPunch = true;
     this.#onProgress = onProgress;
@@ -193,7 +193,7 @@ export class Eraser {
       // Erase the other ranges even if the checkpoints fail, because on a full disk that frees
       // space for them.
       await this.#advanceCheckpoints().finally(() => this.#eraseStale());
-      await checkpoints.finishRemovals();
+      await checkpoints.upkeep.finishRemovals();
       this.#cannotReturnSpace = !this.#canPunch;
     } catch (error) {
       this.#isNeeded = true;
@@ -335,7 +335,7 @@ export class Eraser {
       else await files.fillHole(range);
       await commit.runBetweenCycles(() => {
         file.recordWrite();
-        checkpoints.deleteUnused();
+        checkpoints.upkeep.deleteUnused();
       });
       if (this.#unsyncedFiles.add(file).size >= UNSYNCED_FILES_MAX) await this.#sync();
       // Leave the file available to writes for at least half of the time.

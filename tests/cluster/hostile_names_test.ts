@@ -12,7 +12,7 @@ import { text } from "node:stream/consumers";
 import { apiPath } from "../../client/common/api_path.ts";
 import { InvalidRequestError, WalrusClient } from "../../client/mod.ts";
 import { isPrincipal } from "../../server/common/acls.ts";
-import { QUEUE_NAME_CHARS_MAX } from "../../server/features/queues/queues.ts";
+import { QUEUE_NAME_CHARS_MAX } from "../../server/features/queues/mod.ts";
 import { findFreePorts } from "../../tools/local/mod.ts";
 import { openApiDocument } from "../../tools/reference/http_api.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";

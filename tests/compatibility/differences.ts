@@ -8,9 +8,21 @@
  * The current names of codecs and of fields of binary formats, by their names in a release. These
  * names are not encoded, so they may change.
  */
-export const RENAMED: Readonly<Record<string, string>> = {
+const RENAMED: Readonly<Record<string, string>> = {
   "server/metadata/snapshot.ts PROMOTED_ACLS": "server/metadata/snapshot.ts TRACKED_ACLS",
 };
+/** The current paths of files and directories with codecs, by their paths in a release. */
+const MOVED: Readonly<Record<string, string>> = {
+  "server/partitions/": "server/controller/",
+  "server/metadata/folded_fields.ts": "server/metadata/backup/folded_fields.ts",
+  "server/metadata/mirror_info.ts": "server/metadata/mirror/mirror_info.ts",
+};
+
+/** Returns the current name of a codec or a field of a release. */
+export function currentNameOf(name: string): string {
+  const moved = Object.keys(MOVED).find((path) => name.startsWith(path));
+  return RENAMED[name] ?? (moved === undefined ? name : name.replace(moved, MOVED[moved]!));
+}
 
 /** Converts a value to JSON data. Bytes become hexadecimal. */
 export function plainOf(value: unknown): unknown {
@@ -38,7 +50,7 @@ export function differences(
   return Object.entries(frozen).flatMap(([key, value]) =>
     differences(`${path}.${key}`, {
       frozen: value,
-      current: Reflect.get(current, key in current ? key : RENAMED[key] ?? key),
+      current: Reflect.get(current, key in current ? key : currentNameOf(key)),
     })
   );
 }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { METADATA_FORMAT, METADATA_FORMAT_MIN } from "../../server/common/metadata_version.ts";
 import { oneOf, struct, u32 } from "../../world/mod.ts";
-import { differences, RENAMED } from "./differences.ts";
+import { currentNameOf, differences } from "./differences.ts";
 import { codecOf, COMMANDS, declarationsAt } from "./formats/codecs.ts";
 import { jsonShapes, shapeChanges } from "./formats/json_shapes.ts";
 import { requireSamples } from "./formats/mod.ts";
@@ -12,7 +12,7 @@ import { frozenVersions, readFrozen, requireCompatible } from "./releases.ts";
 const advice =
   "Older nodes and rollbacks need the old format. Undo the change, or use it only at a new metadata " +
   'version: see "Change a format" in docs/internals/metadata.md. If you only renamed or moved a binary codec or ' +
-  "one of its fields, add it to RENAMED in tests/compatibility/differences.ts.";
+  "one of its fields, add it to RENAMED or MOVED in tests/compatibility/differences.ts.";
 
 /** The codecs of earlier releases that served only an RPC that is gone. Nothing stores those. */
 const REMOVED_RPC_CODECS = /^RPC health\.probe |health_calls\.ts PROBE_FIELDS/;
@@ -36,7 +36,7 @@ for (const version of versions) {
       const { codecs } = await declarationsAt(format);
       return Object.entries(samples).flatMap(([name, { valid }]) => {
         if (REMOVED_RPC_CODECS.test(name)) return [];
-        const codec = codecs[RENAMED[name] ?? name];
+        const codec = codecs[currentNameOf(name)];
         const changes = codec ? changesOf(codec, valid) : ["the codec is missing"];
         return changes.slice(0, 1).map((change) => `${name}: ${change}`);
       });
@@ -66,15 +66,15 @@ Deno.test("A new command, record kind or enum value needs a new metadata version
     const { codecs, tables } = await declarationsAt(frozen.format);
     const mayGrow = METADATA_FORMAT > frozen.format;
     const kinds = Object.entries(frozen.tables).flatMap(([name, before]) => {
-      const all = tables[RENAMED[name] ?? name] ?? [];
+      const all = tables[currentNameOf(name)] ?? [];
       return differences(name, {
-        frozen: before.map((key) => all.includes(key) ? key : RENAMED[key] ?? key),
+        frozen: before.map((key) => all.includes(key) ? key : currentNameOf(key)),
         current: mayGrow && name !== COMMANDS ? all.slice(0, before.length) : all,
       });
     });
     const enums = Object.entries(mayGrow ? {} : frozen.samples).filter(
       ([name, { unknownEnums }]) => {
-        const codec = codecs[RENAMED[name] ?? name];
+        const codec = codecs[currentNameOf(name)];
         return codec &&
           !unknownEnums.every((input) => hasUnknownEnum(codec, Uint8Array.fromHex(input)));
       },

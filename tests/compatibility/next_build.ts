@@ -64,16 +64,15 @@ const NEW_FORMAT: readonly Edit[] = [
 ];
 
 const NEW_API: readonly Edit[] = [
-  insert("server/broker/cluster_broker.ts", {
+  insert("server/broker/node_calls.ts", {
     before: "  finalizeUpgrade(): ",
     text:
       `labelCluster(label) { return this.#deps.metadata.propose({ kind: "labelCluster", label }); }
       labelAt(node) { return this.#deps.metadata.labelAt(node); }`,
   }),
-  insert("server/auth/authorized_broker.ts", {
-    before: "    finalizeUpgrade: ",
-    text: `labelCluster: async (label) => await cluster("alter").labelCluster(label),
-      labelAt: async (node) => await cluster("describe").labelAt(node),`,
+  insert("server/broker/node_calls.ts", {
+    before: "  finalizeUpgrade: {",
+    text: `labelCluster: ADMINISTERS, labelAt: { needs: onCluster("describe") },`,
   }),
   insert("server/protocols/http/routes/nodes.ts", {
     before: 'route("GET /v1/node", {',

@@ -95,6 +95,9 @@ function noAmbientIo(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   };
 }
 
+/** The parts of the server that know no feature. */
+const CORE = /^server\/(controller|metadata|replication)\//;
+
 function noImportUp(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
   const path = context.filename;
   const rank = PARTS.indexOf(path.split("/")[0]!);
@@ -108,6 +111,10 @@ function noImportUp(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
     const isClientInServer = top === "client" && PARTS[rank] === "server" && !isTestCode(path);
     if (isClientInServer) {
       return context.report({ node, message: `server/ must not import ${target}: use wire/.` });
+    }
+    if (CORE.test(path) && target.startsWith("server/features/") && !isTestCode(path)) {
+      const message = `The core must not import ${target}: let the feature call the core.`;
+      return context.report({ node, message });
     }
     if (targetRank >= 0 && targetRank <= rank) return;
     if ((top === "tests" || top === "tools") && isTestCode(path)) return;

@@ -4,7 +4,7 @@
  *
  * Type-only imports count, too. To break a cycle, move the shared type to the lower file or to a
  * third one. The only exceptions between files are {@link BACK_REFERENCES}. There are no exceptions
- * between directories.
+ * between directories, but `server/metadata/` and its subfolders count as one: they are one state.
  *
  * @module
  */
@@ -52,13 +52,17 @@ export function checkImportCycles(files: readonly SourceFile[]): Violation[] {
   const sources = files.filter(({ path }) => !isTestCode(path));
   const imports = sources.flatMap(importsOf);
   const counted = imports.filter((each) => !isBackReference(each));
-  const between = imports.map(({ from, to }) => ({ from: folderOf(from), to: folderOf(to) }))
+  const between = imports.map(({ from, to }) => ({ from: partOf(from), to: partOf(to) }))
     .filter(({ from, to }) => from !== to);
   return [
     ...cyclesOf(graphOf(counted)).map((circle) => violation("no-import-cycle", circle)),
     ...cyclesOf(graphOf(between))
       .map((circle) => violation("no-directory-cycle", circle)),
   ];
+}
+
+function partOf(path: string): string {
+  return path.startsWith("server/metadata/") ? "server/metadata" : folderOf(path);
 }
 
 function isBackReference({ to, types }: Import): boolean {

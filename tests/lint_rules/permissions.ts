@@ -65,6 +65,7 @@ const GRANTS: readonly Grant[] = [
     may: ["node"],
     reason: "comparisons and checksums are pure",
   },
+  { target: "server/features/search/prefilter.ts", may: ["node"], reason: "a search is pure" },
   { target: "server/records/codecs.ts", may: ["node"], reason: "compression is pure" },
   { target: "server/records/legacy_messages.ts", may: ["node"], reason: "a checksum is pure" },
   {

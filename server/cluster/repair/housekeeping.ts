@@ -200,7 +200,7 @@ export class Housekeeping {
     this.#isCollecting = true;
     // Skip the cleanup without a quorum. `check` reports a lost quorum separately.
     const isFresh = await metadata.refresh().then(() => true, () => false);
-    if (isFresh) await this.#cleanupJob.run(() => segments.replicas.collectGarbage());
+    if (isFresh) await this.#cleanupJob.run(() => segments.replicas.cleaner.collectGarbage());
     this.#isCollecting = false;
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Reads past holes, which are ranges of offsets that a restore could not recover (see
- * `metadata/stored.ts`).
+ * `metadata/backup/stored.ts`).
  *
  * A client's fetch fails at a hole, and the client decides where to resume. Queues, key lookups and
  * `GET` track their position on the server, where a client can't seek, so they use this module. The

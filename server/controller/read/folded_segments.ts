@@ -1,7 +1,7 @@
 /**
  * Resolves folded ranges to their segments for the read path. A folded range is one metadata entry
  * that stands for many offloaded segments, which a manifest in the bucket lists (see
- * `metadata/folds.ts`).
+ * `metadata/backup/folds.ts`).
  *
  * @module
  */

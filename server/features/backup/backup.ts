@@ -288,7 +288,7 @@ export class Backup {
       : null;
     if (names.length === 0) return;
     for (const name of names) this.#pendingDeletes.add(name);
-    segments.replicas.segmentsRemoved(null)
+    segments.replicas.cleaner.segmentsRemoved(null)
       .then(() => names.forEach((name) => this.#pendingDeletes.delete(name)));
   }
 

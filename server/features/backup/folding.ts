@@ -1,8 +1,9 @@
 /**
  * Keeps metadata small by *folding* offloaded segments: their metadata entries are replaced with
  * one entry, a *folded range*, and a *manifest* object in the bucket lists them
- * (`metadata/folds.ts`). This module also applies retention within a range, and unfolds a range for
- * compaction or to bring it back to local disks. `tiers.ts` runs it on the partition's leader.
+ * (`metadata/backup/folds.ts`). This module also applies retention within a range, and unfolds a
+ * range for compaction or to bring it back to local disks. `tiers.ts` runs it on the partition's
+ * leader.
  *
  * ⛔ A manifest is read back before metadata refers to it (rule F1 in
  * docs/internals/backup.md).

@@ -1,7 +1,7 @@
 /**
  * A segment manifest: the object that lists the segments of a *folded range*, which is one metadata
- * entry for many offloaded segments (`metadata/folds.ts`). It contains no messages, and its content
- * does not depend on the node, the prefix or the partition.
+ * entry for many offloaded segments (`metadata/backup/folds.ts`). It contains no messages, and its
+ * content does not depend on the node, the prefix or the partition.
  *
  * | bytes | field |
  * | ----- | ----- |

@@ -33,3 +33,5 @@ export type { NewLogUpload } from "./new_log_upload.ts";
 export * from "./object_builder.ts";
 export * from "./tiers.ts";
 export type { MovedBackup } from "./move_backup.ts";
+export * from "./problems.ts";
+export * from "./tiered_storage_report.ts";

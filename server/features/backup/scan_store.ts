@@ -14,7 +14,13 @@
  * @module
  */
 
-import { type Clock, isObjectStoreError, type ObjectStore, sleep } from "../../../world/mod.ts";
+import {
+  type Clock,
+  isObjectStoreError,
+  type ObjectStore,
+  retry,
+  sleep,
+} from "../../../world/mod.ts";
 import type { PrefixContext } from "./backup_calls.ts";
 
 /** Listing rate limit. Ten million objects take 33 minutes. */
@@ -84,18 +90,13 @@ export class ScanStore {
     const { clock, everyMs } = this.#context;
     this.cost.requests++;
     this.#onRead?.();
-    for (;;) {
-      try {
-        const result = await request();
-        this.#credit = Math.min(this.#credit + 1, RETRIES_MAX * READS_PER_RETRY);
-        return result;
-      } catch (error) {
-        if (!isObjectStoreError(error, "unavailable") || this.#credit < READS_PER_RETRY) {
-          throw error;
-        }
-        this.#credit -= READS_PER_RETRY;
-        await sleep(clock, BACKOFF_CYCLES * everyMs, this.#signal);
-      }
-    }
+    const delayMs = (error: unknown) => {
+      if (!isObjectStoreError(error, "unavailable") || this.#credit < READS_PER_RETRY) throw error;
+      this.#credit -= READS_PER_RETRY;
+      return BACKOFF_CYCLES * everyMs;
+    };
+    const result = await retry(request, { clock, signal: this.#signal, delayMs });
+    this.#credit = Math.min(this.#credit + 1, RETRIES_MAX * READS_PER_RETRY);
+    return result;
   }
 }

@@ -7,7 +7,7 @@
  *   through metadata.
  * - `cleaner.ts` filters the records on a worker thread, using the offsets in `key_map.ts`.
  *
- * Uses `server/{metadata,records,partitions,replication}`, `cluster/repair` and
+ * Uses `server/{metadata,records,controller,replication}`, `cluster/repair` and
  * `cluster/placement`.
  *
  * @module

@@ -12,7 +12,6 @@ import {
   type CommittedGroupOffset,
   type CommittedOffsets,
   GROUP_STATE,
-  inCurrentEpoch,
   INTERNAL_OFFSETS_TOPIC,
   type OffsetCommit,
   OffsetWriter,
@@ -52,11 +51,9 @@ import {
 import {
   type ClassicRequest,
   type Group,
-  isNonMember,
   type MemberIdentity,
   memberLimit,
   type MemberOfGeneration,
-  NON_MEMBER,
   type Reply,
   type SaveCallback,
 } from "./group.ts";
@@ -76,7 +73,7 @@ import {
   notEmptyMessage,
   truncateReport,
 } from "./member_report.ts";
-import { commitOf, DELETED, type OffsetToCommit } from "./offset_commits.ts";
+import { DELETED } from "./offset_commits.ts";
 import {
   ClassicAdapter,
   type ClassicProtocol,
@@ -91,7 +88,8 @@ import type { NodeContext } from "../contract/mod.ts";
 import type { GroupApi, ListedGroup } from "./group_api.ts";
 import { GroupExpiry } from "./group_expiry.ts";
 import type { LagProbe } from "./offsets/lag_probe.ts";
-import { type GroupCondition, requireGroupCondition } from "./group_condition.ts";
+import type { GroupCondition } from "./group_condition.ts";
+import { type Forwarding, OffsetCommitter } from "./offset_committer.ts";
 
 /**
  * Target size of a `reportMembers` response, in JSON characters. No more groups are added once it
@@ -129,25 +127,6 @@ export interface GroupCoordinatorDeps
   readonly forward: () => Forwarding;
 }
 
-/** Sends the requests that any node accepts to the coordinator. */
-export interface Forwarding {
-  /** The commit of a non-member. */
-  commitGroupOffsets(group: string, commits: OffsetCommit[], owner: string): Promise<void>;
-  commitAsMember(request: MemberCommit, commits: readonly OffsetCommit[]): Promise<void>;
-  heartbeat(
-    group: string,
-    request: ConsumerHeartbeat,
-    caller: string,
-  ): Promise<HeartbeatResult>;
-}
-
-/** The sender of a commit. */
-export interface MemberCommit {
-  readonly groupId: string;
-  readonly member: MemberOfGeneration;
-  readonly caller: string;
-}
-
 /**
  * Owns all groups while this node is the coordinator. The broker and `GroupCalls` call it. Calls
  * fail with {@link NotLeaderError} on other nodes. A `segment` parameter restricts a call to that
@@ -166,6 +145,7 @@ export class GroupCoordinator implements GroupApi {
   readonly log: SegmentOwner;
   readonly writer: OffsetWriter;
   readonly skipped: SkippedRecords;
+  readonly committer: OffsetCommitter;
   readonly rebalances: RebalanceLog = new RebalanceLog(() => this.#wallMs);
   readonly #expiry: GroupExpiry;
 
@@ -198,6 +178,19 @@ export class GroupCoordinator implements GroupApi {
     this.quotas = new GroupQuotas({
       ...deps,
       liveOwnerOf: (name) => this.#groups.get(name)?.owner,
+    });
+    this.committer = new OffsetCommitter({
+      ...deps,
+      log: this.log,
+      quotas: this.quotas,
+      skipped: this.skipped,
+      topics: this.#topics,
+      writer: this.writer,
+      groups: this.#groups,
+      find: (groupId) => this.#find(groupId),
+      membersOf: (group) => this.#membersOf(group),
+      wallMs: () => this.#wallMs,
+      serveGroup: (...args) => this.#serveGroup(...args),
     });
   }
 
@@ -345,176 +338,8 @@ export class GroupCoordinator implements GroupApi {
     });
   }
 
-  async commit(
-    groupId: string,
-    member: MemberOfGeneration,
-    offsets: readonly OffsetToCommit[],
-    caller: string = "",
-  ): Promise<(unknown | null)[]> {
-    const found = await this.#commitsOf(groupId, offsets);
-    const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
-    const errors = member.isHttp
-      ? await this.#deps.forward().commitAsMember({ groupId, member, caller }, commits).then(
-        () => [],
-      )
-      : isNonMember(member) && this.log.isRemote
-      ? await this.#deps.forward().commitGroupOffsets(groupId, commits, caller).then(() => [])
-      : await this.#commit({ groupId, member, caller }, commits);
-    return found.map((each) => each instanceof Error ? each : errors.shift() ?? null);
-  }
-
-  /**
-   * Prepares a transactional offset commit, without writing anything. Returns a commit record or an
-   * error per offset, and the user who owns the group. Throws if that user's memory quota has no
-   * room for the records.
-   */
-  async prepareCommits(
-    groupId: string,
-    offsets: readonly OffsetToCommit[],
-    caller: string,
-  ): Promise<{ found: (OffsetCommit | Error)[]; owner: string }> {
-    const found = await this.#commitsOf(groupId, offsets);
-    const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
-    return await this.#serveGroup(groupId, caller, async (_, owner) => {
-      await this.quotas.write(owner, commits, () => Promise.resolve());
-      return { found, owner };
-    });
-  }
-
-  /**
-   * Validates the member of a transactional offset commit, as for a plain commit. Returns an error
-   * or `null` per commit. Call it only inside `log.serve()`, which ensures that this node is the
-   * coordinator. @throws {GroupError}
-   */
-  validateTransactionalCommit(
-    groupId: string,
-    member: MemberOfGeneration,
-    commits: readonly OffsetCommit[],
-  ): (unknown | null)[] {
-    try {
-      return this.#commitErrorsOf({ groupId, member }, commits, this.#deps.clock.nowMs());
-    } catch (error) {
-      // Accept a member of the current generation that awaits its assignment: producers treat this
-      // error as fatal.
-      if (error instanceof GroupError && error.problem === "rebalancing") return [];
-      throw error;
-    }
-  }
-
-  #commitsOf(
-    groupId: string,
-    offsets: readonly OffsetToCommit[],
-  ): Promise<(OffsetCommit | Error)[]> {
-    validateNames(groupId);
-    const context = { groupId, committedMs: this.#wallMs, routes: this.#deps.routes };
-    return Promise.all(offsets.map((each) => commitOf(each, context).catch((error) => error)));
-  }
-
-  /**
-   * Commits offsets atomically on behalf of a non-member.
-   * @throws {GroupError} if the group has members.
-   */
-  async commitAsNonMember(
-    segment: number | null,
-    groupId: string,
-    commits: readonly OffsetCommit[],
-    caller: string,
-    condition?: GroupCondition,
-  ): Promise<void> {
-    validateNames(groupId);
-    const request = { groupId, member: NON_MEMBER, caller, segment, condition };
-    const [error = null] = await this.#commit(request, commits);
-    if (error !== null) throw error;
-  }
-
-  /**
-   * Serves a forwarded commit.
-   * @throws {GroupError} if any offset is fenced. The others are then committed.
-   */
-  async commitAsMember(
-    segment: number | null,
-    request: MemberCommit,
-    commits: readonly OffsetCommit[],
-  ): Promise<void> {
-    for (const error of await this.#commit({ ...request, segment }, commits)) {
-      if (error !== null) throw error;
-    }
-  }
-
-  /**
-   * Commits offsets for a topic that an import is about to create. Unlike other commits by
-   * non-members, this is allowed while the group has members, because none of them can be consuming
-   * a topic that doesn't exist yet.
-   */
-  importOffsets(
-    segment: number | null,
-    groupId: string,
-    commits: readonly OffsetCommit[],
-    caller: string,
-  ): Promise<void> {
-    validateNames(groupId);
-    return this.#serveGroup(groupId, caller, (_, owner) => {
-      const write = () => this.writer.commit(commits, { owner, quotaOwner: "" });
-      return this.quotas.write(owner, commits, write);
-    }, segment);
-  }
-
-  /** Returns an error or `null` per commit. */
-  #commit(
-    { caller, condition, groupId, member, segment = null }: MemberCommit & {
-      segment?: number | null;
-      condition?: GroupCondition | undefined;
-    },
-    commits: readonly OffsetCommit[],
-  ): Promise<(unknown | null)[]> {
-    return this.#serveGroup(groupId, caller, async (nowMs, owner) => {
-      const errors = this.#commitErrorsOf({ groupId, member }, commits, nowMs);
-      if (condition) this.#requireCondition(groupId, condition);
-      const isAdvance = ({ offset, partition }: OffsetCommit) => {
-        const stored = this.#deps.committedOffsets.table.offsetOf(partition, groupId);
-        const info = this.#deps.routes.partitionNow(partition.name);
-        return stored === undefined || info === undefined ||
-          offset! > inCurrentEpoch(info, stored).offset;
-      };
-      const allowed = commits.filter((each, i) =>
-        errors[i] === null && (!member.isHttp || isAdvance(each))
-      );
-      const countSkipped = this.skipped.prepare(allowed);
-      await this.quotas.write(
-        owner,
-        allowed,
-        () => this.writer.commit(allowed, { owner, quotaOwner: caller }),
-      );
-      countSkipped();
-      return errors;
-    }, segment);
-  }
-
-  /** ⛔ No `await` may come between this check and the append. */
-  #requireCondition(groupId: string, condition: GroupCondition): void {
-    const stored = this.#deps.committedOffsets.table.groups.get(groupId);
-    const exists = stored !== undefined || this.#groups.has(groupId);
-    const offsets = [...stored?.offsets ?? [], ...this.writer.inFlightOf(groupId)];
-    requireGroupCondition(condition, exists ? offsets : null, this.#deps.routes);
-  }
-
-  #commitErrorsOf(
-    { groupId, member }: { groupId: string; member: MemberOfGeneration },
-    commits: readonly OffsetCommit[],
-    nowMs: number,
-  ): (unknown | null)[] {
-    const group = (isNonMember(member) ? this.#groups.get(groupId) : this.#find(groupId))?.group;
-    if (group === undefined && member.generation >= 0) {
-      throw new GroupError("illegalGeneration", `group ${groupId} has no members`);
-    }
-    if (group !== undefined && isNonMember(member) && group.state !== "empty") {
-      throw new GroupError("unknownMember", notEmptyMessage(this.#membersOf(group)));
-    }
-    group?.validateCommit(member, nowMs);
-    return commits.map(({ partition }) => {
-      const info = this.#deps.routes.partitionNow(partition.name);
-      return errorOf(() => info && group?.validateOwnership(member, this.#topics.idOf(info)));
-    });
+  commit(...args: Parameters<OffsetCommitter["commit"]>): Promise<(unknown | null)[]> {
+    return this.committer.commit(...args);
   }
 
   mustBeMember(groupId: string, member: MemberOfGeneration): Promise<void> {
@@ -625,7 +450,7 @@ export class GroupCoordinator implements GroupApi {
   async delete(segment: number | null, groupId: string, condition?: GroupCondition): Promise<void> {
     const committed = await this.fetchOffsets(groupId, null);
     await this.log.serve(async () => {
-      if (condition) this.#requireCondition(groupId, condition);
+      if (condition) this.committer.requireCondition(groupId, condition);
       const loaded = this.#find(groupId);
       if (loaded === undefined && committed.size === 0) throw groupNotFound(groupId);
       if (loaded !== undefined && !loaded.group.isUnused) {

@@ -144,7 +144,7 @@ Deno.test("GroupCoordinator deletes a large group in several appends", async () 
     commitMetadata: { leaderEpoch: -1, metadata: "", committedMs: pair.clock.wallMs() },
   }));
   for (const deleteUnused of [() => coordinator.delete(null, "g"), () => coordinator.expire()]) {
-    await pair.clock.settle(coordinator.commitAsNonMember(null, "g", commits, ""));
+    await pair.clock.settle(coordinator.committer.commitAsNonMember(null, "g", commits, ""));
     await pair.clock.runFor(8 * DAY_MS);
     pair.appended.length = 0;
     await pair.clock.settle(deleteUnused());
@@ -439,7 +439,7 @@ Deno.test("GroupCoordinator charges a group to the user that joins it after its 
 Deno.test("GroupCalls calls a remote coordinator, and propagates its group errors", async () => {
   const pair = new Pair();
   const { calls } = pair.nodes[1]!;
-  assert.equal(await pair.clock.settle(calls.describe("g")), null);
+  assert.equal(await pair.clock.settle(calls.describeGroup("g")), null);
   const beat = (epoch: number) =>
     pair.clock.settle(
       pair.nodes[0]!.coordinator.consumerHeartbeat(
@@ -449,24 +449,25 @@ Deno.test("GroupCalls calls a remote coordinator, and propagates its group error
       ),
     );
   await beat(0);
-  const described = await pair.clock.settle(calls.describe("g"));
+  const described = await pair.clock.settle(calls.describeGroup("g"));
   assert.deepEqual(described!.members.map(({ id }) => id), ["m"]);
   assert.deepEqual((await pair.clock.settle(calls.members(null))).map(({ group }) => group), ["g"]);
-  await assert.rejects(pair.clock.settle(calls.delete("g")), refused("groupNotEmpty"));
+  await assert.rejects(pair.clock.settle(calls.deleteGroup("g")), refused("groupNotEmpty"));
   await assert.rejects(
     pair.clock.settle(calls.commitGroupOffsets("g", [], "")),
     refused("unknownMember"),
   );
   await beat(-1);
-  await pair.clock.settle(calls.delete("g"));
-  await assert.rejects(pair.clock.settle(calls.delete("g")), refused("unknownGroup"));
+  await pair.clock.settle(calls.deleteGroup("g"));
+  await assert.rejects(pair.clock.settle(calls.deleteGroup("g")), refused("unknownGroup"));
 });
 
 Deno.test("GroupCoordinator rejects names that are too long to decode", async () => {
   const { clock, nodes } = new Pair();
   const { coordinator } = nodes[0]!;
   const longest = "x".repeat(NAME_CHARS_MAX);
-  const commit = (name: string) => clock.settle(coordinator.commitAsNonMember(null, name, [], ""));
+  const commit = (name: string) =>
+    clock.settle(coordinator.committer.commitAsNonMember(null, name, [], ""));
   await assert.rejects(commit(`${longest}x`), refused("invalidGroup"));
   await commit(longest);
 });

@@ -20,12 +20,7 @@ import { type PartitionInfo, partitionName, topicOfPartition } from "../../metad
 import { findNextMessage, routeOffsetAt } from "../../controller/mod.ts";
 import { defineService, type LocalEndpoints, serve } from "../../rpc/mod.ts";
 import type { ConsumerHeartbeat, HeartbeatResult } from "./consumer_heartbeat.ts";
-import type {
-  Forwarding,
-  GroupCoordinator,
-  GroupCoordinatorDeps,
-  MemberCommit,
-} from "./coordinator.ts";
+import type { GroupCoordinator, GroupCoordinatorDeps } from "./coordinator.ts";
 import { callCoordinator, type CoordinatorEndpoint, coordinatorRpc } from "./coordinator_calls.ts";
 import type { DescribedGroup } from "./described_group.ts";
 import { GroupError, groupNotFound } from "./group_error.ts";
@@ -33,14 +28,18 @@ import { type MembersReport, notEmptyMessage } from "./member_report.ts";
 import type { FeatureBroker } from "../contract/mod.ts";
 import { storeMirroredOffsets } from "./mirrored_offsets.ts";
 import { type GroupCondition, requireGroupCondition } from "./group_condition.ts";
+import type { Forwarding, MemberCommit, OffsetCommitter } from "./offset_committer.ts";
+
+type Served = Omit<GroupCoordinator, "commit"> & Omit<OffsetCommitter, "commit">;
 
 /**
  * Declares an RPC for the named coordinator method. The method's first parameter must be the
  * segment.
  */
-function groupRpc<Name extends keyof GroupCoordinator>(options: { isIdempotent: boolean }) {
-  type Deps = GroupCoordinator[Name] extends
-    (segment: never, ...args: infer Args) => Promise<infer Response> ? [Args, Response] : never;
+function groupRpc<Name extends keyof Served>(options: { isIdempotent: boolean }) {
+  type Deps = Served[Name] extends (segment: never, ...args: infer Args) => Promise<infer Response>
+    ? [Args, Response]
+    : never;
   return coordinatorRpc<Deps[0], Deps[1]>(options);
 }
 
@@ -71,10 +70,10 @@ export function serveGroups(
     delete: (request) => coordinator().delete(...request),
     deleteOffsets: (request) => coordinator().deleteOffsets(...request),
     describe: (request) => coordinator().describe(...request),
-    commitAsNonMember: (request) => coordinator().commitAsNonMember(...request),
-    commitAsMember: (request) => coordinator().commitAsMember(...request),
+    commitAsNonMember: (request) => coordinator().committer.commitAsNonMember(...request),
+    commitAsMember: (request) => coordinator().committer.commitAsMember(...request),
     heartbeat: ([, ...request]) => coordinator().serveHeartbeat(...request),
-    importOffsets: (request) => coordinator().importOffsets(...request),
+    importOffsets: (request) => coordinator().committer.importOffsets(...request),
     mirrorOffsets: ([segment, groupId, commits]) =>
       storeMirroredOffsets(coordinator(), {
         commits,
@@ -147,7 +146,7 @@ export class GroupCalls implements Forwarding {
     return await this.#call(this.#rpc.heartbeat, group, request, caller);
   }
 
-  /** See {@link GroupCoordinator.importOffsets}. */
+  /** See {@link OffsetCommitter.importOffsets}. */
   async importOffsets(
     group: string,
     { commits, owner }: { commits: readonly OffsetCommit[]; owner: string },
@@ -172,12 +171,12 @@ export class GroupCalls implements Forwarding {
   }
 
   /** Deletes an empty group and its committed offsets. */
-  delete(group: string, expecting?: Expecting): Promise<void> {
+  deleteGroup(group: string, expecting?: Expecting): Promise<void> {
     return this.#call(this.#rpc.delete, group, expecting);
   }
 
   /** Describes a group. Returns `null` if it doesn't exist. */
-  describe(group: string): Promise<DescribedGroup | null> {
+  describeGroup(group: string): Promise<DescribedGroup | null> {
     return this.#call(this.#rpc.describe, group).catch(ifUnknown(null));
   }
 
@@ -185,7 +184,7 @@ export class GroupCalls implements Forwarding {
    * Deletes committed offsets, except for subscribed topics. Returns an error or `null` per
    * partition.
    */
-  async deleteOffsets(
+  async deleteGroupOffsets(
     group: string,
     partitions: readonly string[],
   ): Promise<(Error | null)[]> {
@@ -218,7 +217,7 @@ export class GroupCalls implements Forwarding {
    *
    * @throws {GroupError} if the group has members.
    */
-  async reset(
+  async resetGroup(
     group: string,
     target: ResetTarget,
     { owner = "" }: Owned = {},

@@ -26,3 +26,4 @@ export type { OffsetToCommit } from "./offset_commits.ts";
 export { NAME_CHARS_MAX } from "./group_names.ts";
 export type * from "./group_api.ts";
 export { groupVersionOf } from "./group_condition.ts";
+export * from "./call_table.ts";

@@ -110,7 +110,10 @@ Deno.test("A mixed group fences a classic member's old generation, also after a 
   pair.moveTo(2);
   const fenced = { problem: "illegalGeneration" };
   await assert.rejects(pair.clock.settle(pair.commit(2, 2, stale)), fenced);
-  assert.throws(() => pair.coordinator.validateTransactionalCommit("g", stale, []), fenced);
+  assert.throws(
+    () => pair.coordinator.committer.validateTransactionalCommit("g", stale, []),
+    fenced,
+  );
   assert.deepEqual(await pair.clock.settle(pair.commit(2, 3, classic.identity)), [null]);
 });
 

@@ -12,7 +12,7 @@
  *   one.
  * - `divergence.ts` watches the source after a promotion.
  *
- * Uses `server/{metadata,records,partitions,replication}`. The client of the source is injected
+ * Uses `server/{metadata,records,controller,replication}`. The client of the source is injected
  * (`source.ts`).
  *
  * @module
@@ -23,3 +23,5 @@ export * from "./feature.ts";
 export type * from "./mirror_api.ts";
 export { mostSevere, totalLag } from "./progress.ts";
 export type * from "./source.ts";
+export * from "./call_table.ts";
+export * from "./problems.ts";

@@ -13,7 +13,8 @@ import { MemberIsolation } from "./member_isolation.ts";
 import { PendingMessageMemory } from "./pending_message_memory.ts";
 import { QueueMeter } from "./queue_metrics.ts";
 import { serveQueues } from "./queue_rpc.ts";
-import { Queues } from "./queues.ts";
+import { createQueueApi } from "./call_table.ts";
+import type { QueueApi } from "./queue_api.ts";
 
 /**
  * Fraction of the queue memory that caches the on-disk index of delayed messages. Pending messages
@@ -41,7 +42,7 @@ type QueuesNeeds = Pick<
 >;
 
 /** The queues feature. */
-export interface QueuesFeature extends Feature<{ readonly queues: Queues }> {
+export interface QueuesFeature extends Feature<{ readonly queues: QueueApi }> {
   /** The queues of the partitions that this node leads. */
   readonly leader: LeaderQueues;
   readonly report: QueueMeter["now"];
@@ -68,7 +69,7 @@ export function queuesFeature(context: QueuesNeeds): QueuesFeature {
   const forwarded = new ForwardedTakes({ ...deps, leader, topicOf });
   const meter = new QueueMeter({ clock, metadata, leader });
   return {
-    calls: { queues: new Queues({ ...deps, leader, forwarded, isolation, isLive }) },
+    calls: { queues: createQueueApi({ ...deps, leader, forwarded, isolation, isLive }) },
     endpoints: [serveQueues({ ...deps, leader }), isolation.endpoints, forwarded.endpoints],
     metrics: meter.metrics,
     metadataChanged: (change) => leader.metadataChanged(change),

@@ -2,7 +2,8 @@
  * Queues (KIP-932): workers acquire individual messages of a topic under a lease, and acknowledge
  * each one.
  *
- * - API, on any node: `queues.ts`. It calls partition leaders through `queue_rpc.ts` and
+ * - API, on any node: `queue_api.ts`, implemented by `worker_calls.ts`, `operator_calls.ts` and
+ *   `queue_catalog.ts`. They call partition leaders through `queue_rpc.ts` and
  *   `forwarded_takes.ts`, with the types in `queue_messages.ts`. `member_isolation.ts` isolates
  *   last attempts in share group members.
  * - Leader side: `leader_queues.ts` covers the node, `partition_queues.ts` one partition, and
@@ -20,7 +21,7 @@
  * - Administration: `queue_start.ts`, `queue_seek.ts`, `queue_settings.ts`, `queue_reports.ts`,
  *   `queue_metrics.ts`, `pending_messages.ts` and `job_decisions.ts`.
  *
- * Uses `metadata`, `partitions`, `quotas`, `records`, `replication` and `rpc`.
+ * Uses `metadata`, `controller`, `quotas`, `records`, `replication` and `rpc`.
  *
  * @module
  */
@@ -34,6 +35,8 @@ export * from "./queue_reports.ts";
 export type { SeekChange, SeekTarget } from "./queue_seek.ts";
 export * from "./queue_settings.ts";
 export * from "./queue_state.ts";
-export * from "./queues.ts";
+export type * from "./queue_api.ts";
+export { QUEUE_NAME_CHARS_MAX, unknownQueue } from "./queue_catalog.ts";
 export { REDRIVEN_MAX } from "./redrive.ts";
 export * from "./control_headers.ts";
+export * from "./call_table.ts";

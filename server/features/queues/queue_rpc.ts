@@ -38,7 +38,7 @@ function changeRpc<Name extends keyof LeaderQueue>() {
   return rpc<ChangeRequest<Signature[0]>, ChangeResponse<Signature[1]>>();
 }
 
-/** The queue service. `queues.ts` calls it. */
+/** The queue service. The queue API calls it. */
 export const QUEUE_RPC = defineService("queues", {
   /** Responds when the queue's version on the callee differs from `version`, or after `waitMs`. */
   awaitWork: rpc<{ id: number; version: number; waitMs: number }, void>(),

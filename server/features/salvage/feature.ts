@@ -17,6 +17,8 @@ import type { DamagedSegment } from "./damage_report.ts";
 import { HeldState, type HeldStateDeps } from "./held_state.ts";
 import { REPORTED_MAX, Salvager, type SalvagerDeps } from "./salvager.ts";
 import { tailDamageOf } from "./tail_report.ts";
+import { type CallTable, onCluster } from "../../calls/mod.ts";
+import { lossText, placeText } from "./loss_text.ts";
 
 const SALVAGE_RPC = defineService("salvage", {
   accept: rpc<string, boolean>(),
@@ -111,3 +113,19 @@ export function salvageFeature(
     },
   };
 }
+
+/** The calls for damaged segments. */
+export interface SalvageCalls {
+  /**
+   * Gives up what a segment in a node's status has lost. Resolves before the segment is rewritten.
+   */
+  acceptLoss(damage: ReportedDamage): Promise<void>;
+}
+
+/** Their table. */
+export const SALVAGE_CALLS: CallTable<SalvageCalls> = {
+  acceptLoss: {
+    needs: onCluster("alter"),
+    audit: (damage) => ["accept loss", placeText(damage), lossText(damage)],
+  },
+};

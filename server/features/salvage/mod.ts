@@ -12,7 +12,7 @@
  * - `damage_report.ts` describes the loss. `affected_groups.ts` names its groups.
  * - `tail_report.ts` describes committed messages that a seal lacks.
  *
- * Uses `server/{metadata,records,partitions,replication}`, the offset table, and the log writer of
+ * Uses `server/{metadata,records,controller,replication}`, the offset table, and the log writer of
  * compaction.
  *
  * @module
@@ -22,3 +22,4 @@ export * from "./damage_report.ts";
 export * from "./feature.ts";
 export * from "./patched_log.ts";
 export * from "./rebuild.ts";
+export * from "./problems.ts";

@@ -8,13 +8,18 @@
 import { copyShort, type Scheduler } from "../../../world/mod.ts";
 import { errorCodeOf, READ_BYTES_MAX, UnavailableError } from "../../common/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
-import { type DecompressionBudget, type Message, MessageReader, type StoredRecords } from "../../records/mod.ts";
+import {
+  type DecompressionBudget,
+  type Message,
+  MessageReader,
+  type StoredRecords,
+} from "../../records/mod.ts";
 import type { FetchedMessages, Fetcher, TopicOffsets } from "../../controller/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
 import type { FilteredMessage, MessageFilter, Verdict } from "./message_filter.ts";
 import type { TimeSpans } from "./time_spans.ts";
-import { type Decoded } from "../../schemas/mod.ts";
+import type { Decoded } from "../../schemas/mod.ts";
 
 /**
  * Number of messages in a partition's first chunk. The next chunk doubles if the messages are

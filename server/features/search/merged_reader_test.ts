@@ -6,7 +6,6 @@ import { RealClock } from "../../../world/real/mod.ts";
 import { OffsetOutOfRangeError, UnavailableError } from "../../common/mod.ts";
 import { DecompressionBudget } from "../../records/mod.ts";
 import { partitionName } from "../../metadata/mod.ts";
-import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import { testBudgets } from "../../../tests/helpers/protocols/mod.ts";
 import {
   MergedReader,
@@ -16,6 +15,10 @@ import {
 } from "./merged_reader.ts";
 import type { MessageFilter } from "./message_filter.ts";
 import { MessageWriter } from "../../protocols/http/common/message_writer.ts";
+import { type TestBroker, TestBrokers } from "../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 const ENCODER = new TextEncoder();
 const jsonOf = (bytes: Uint8Array) => JSON.parse(new TextDecoder().decode(bytes));
@@ -23,8 +26,13 @@ const jsonOf = (bytes: Uint8Array) => JSON.parse(new TextDecoder().decode(bytes)
 /** Message timestamps, by partition and batch. */
 type Times = readonly (readonly (readonly number[])[])[];
 
-async function topicOf(times: Times): Promise<{ broker: MemoryBroker; topicId: string }> {
-  const broker = new MemoryBroker();
+/** Creates the topic on a new node, or again on the node of `shared`. */
+async function topicOf(
+  times: Times,
+  shared?: TestBroker,
+): Promise<{ broker: TestBroker; topicId: string }> {
+  const broker = shared ?? await NODES.start();
+  if (await broker.describeTopic("logs")) await broker.deleteTopic("logs");
   const spec = { partitions: times.length, settings: {} };
   const { topicId } = await broker.createTopic("logs", spec);
   const appends = broker.openAppends();
@@ -59,7 +67,7 @@ async function readAll(
   // This limit is so small that only one batch is buffered at a time.
   const decompression = new TightDecompression(clock, 1);
   const reader = new MergedReader({
- newWriter: () => new MessageWriter(),
+    newWriter: () => new MessageWriter(),
     broker,
     bounds,
     places,
@@ -97,7 +105,7 @@ Deno.test("MergedReader returns control to its caller during a long run of abort
   const clock = new RealClock();
   const { scheduler } = testBudgets(clock);
   const reader = new MergedReader({
- newWriter: () => new MessageWriter(),
+    newWriter: () => new MessageWriter(),
     broker,
     topic: { name: "t", topicId: "" },
     places: new Map([[0, 0]]),
@@ -111,8 +119,9 @@ Deno.test("MergedReader returns control to its caller during a long run of abort
 });
 
 Deno.test("MergedReader preserves partition order and returns the earliest message first", async () => {
+  const shared = await NODES.start();
   await fc.assert(fc.property(TIMES, async (times) => {
-    const topic = await topicOf(times);
+    const topic = await topicOf(times, shared);
     const values = await readAll(topic, { places: new Map(times.map((_, index) => [index, 0])) });
     // A naive reference merge.
     const left = times.map((batches) => batches.flat().map((time, at) => ({ time, at })));
@@ -129,8 +138,9 @@ Deno.test("MergedReader preserves partition order and returns the earliest messa
 });
 
 Deno.test("MergedReader returns the same messages when reading backward", async () => {
+  const shared = await NODES.start();
   await fc.assert(fc.property(TIMES, async (times) => {
-    const topic = await topicOf(times);
+    const topic = await topicOf(times, shared);
     const starts: ReadOffsets = new Map(times.map((_, index) => [index, 0]));
     const ends: ReadOffsets = new Map(
       times.map((batches, index) => [index, batches.flat().length]),
@@ -190,7 +200,7 @@ Deno.test("MergedReader decodes only a few large messages at a time, regardless 
   for (const isBackward of [false, true]) {
     let reads = 0;
     const reader = new MergedReader({
- newWriter: () => new MessageWriter(),
+      newWriter: () => new MessageWriter(),
       broker,
       isBackward,
       scheduler,
@@ -221,7 +231,7 @@ Deno.test("MergedReader reports unreadable messages at their offsets", async () 
   const { scheduler } = testBudgets(clock);
   const placesOf = async (isBackward: boolean) => {
     const reader = new MergedReader({
- newWriter: () => new MessageWriter(),
+      newWriter: () => new MessageWriter(),
       broker,
       isBackward,
       scheduler,
@@ -248,7 +258,7 @@ Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messa
   const clock = new RealClock();
   const { scheduler } = testBudgets(clock);
   const reader = new MergedReader({
- newWriter: () => new MessageWriter(),
+    newWriter: () => new MessageWriter(),
     broker,
     isBackward: false,
     scheduler,
@@ -268,6 +278,7 @@ Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messa
 });
 
 Deno.test("MergedReader returns exactly the messages within its bounds, in both directions", async () => {
+  const shared = await NODES.start();
   await fc.assert(
     fc.property(
       TIMES,
@@ -278,7 +289,7 @@ Deno.test("MergedReader returns exactly the messages within its bounds, in both 
         const partitions = times.map((batches, index) =>
           batches.flat().map((_, at) => `${index}/${at}`)
         );
-        const values = await readAll(await topicOf(times), {
+        const values = await readAll(await topicOf(times, shared), {
           isBackward,
           places: new Map(partitions.map(({ length }, index) => [index, isBackward ? length : 0])),
           bounds: new Map(
@@ -298,7 +309,7 @@ function readerOf(
 ): MergedReader {
   const clock = new RealClock();
   return new MergedReader({
- newWriter: () => new MessageWriter(),
+    newWriter: () => new MessageWriter(),
     broker,
     topic: { name: "logs", topicId },
     places: new Map([[0, 0]]),
@@ -314,9 +325,10 @@ Deno.test("MergedReader returns or reports each offset exactly once, whenever it
   const step = fc.record({ trimBy: fc.nat(6), reads: fc.nat(4), drops: fc.boolean() });
   // With a limit of 1 byte, every message is large, and is read again when it is returned.
   const aheadBytes = fc.constantFrom(1, 1e6);
+  const shared = await NODES.start();
   await fc.assert(
     fc.asyncProperty(TIMES, fc.array(step), aheadBytes, async (times, steps, bytes) => {
-      const topic = await topicOf(times);
+      const topic = await topicOf(times, shared);
       const places = new Map(times.map((_, index) => [index, 0]));
       const reader = readerOf(topic, { places, aheadBytesMax: () => bytes });
       const ends = times.map((batches) => batches.flat().length);

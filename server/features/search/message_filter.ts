@@ -6,10 +6,20 @@
  */
 
 import { LinearSearch } from "../../common/mod.ts";
-import { characterStart, compareDecimals, decimalFrom, ExactNumber, foldCase, hasMoreValues, parseExactJson, parseJsonPath, valuesAt } from "../../../world/mod.ts";
+import {
+  characterStart,
+  compareDecimals,
+  decimalFrom,
+  ExactNumber,
+  foldCase,
+  hasMoreValues,
+  parseExactJson,
+  parseJsonPath,
+  valuesAt,
+} from "../../../world/mod.ts";
 import type { Message } from "../../records/mod.ts";
 import { literalMatcher } from "./bytes_literal.ts";
-import { type Decoded } from "../../schemas/mod.ts";
+import type { Decoded } from "../../schemas/mod.ts";
 
 /** A message. Searches and field conditions apply to its decoded JSON instead of its bytes. */
 export type FilteredMessage = Message & { decoded?: Decoded };

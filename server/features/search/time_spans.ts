@@ -30,7 +30,10 @@ export interface TimeSpan {
 export class TimeSpanCache {
   readonly #partitions = new BoundedMap<string, TimeSpans>(PARTITIONS_MAX);
 
-  of({ partitions, topicId }: { partitions: readonly { leaderEpoch: number }[]; topicId: string }, index: number): TimeSpans {
+  of(
+    { partitions, topicId }: { partitions: readonly { leaderEpoch: number }[]; topicId: string },
+    index: number,
+  ): TimeSpans {
     // ⛔ In a new leader epoch, offsets may have other messages.
     const key = `${topicId}/${index}/${partitions[index]!.leaderEpoch}`;
     const spans = this.#partitions.get(key) ?? new TimeSpans();

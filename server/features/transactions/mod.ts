@@ -5,7 +5,7 @@
  * `transaction_calls.ts` calls the coordinator from any node. `one_shot_transactions.ts` acts as
  * the producer for clients that send a transaction in a single request.
  *
- * The partition side is in `replication`. Uses `features/groups`, `metadata`, `partitions`,
+ * The partition side is in `replication`. Uses `features/groups`, `metadata`, `controller`,
  * `quotas` and `rpc`.
  *
  * @module
@@ -16,3 +16,6 @@ export * from "./transaction_coordinator.ts";
 export * from "./transactional_id.ts";
 export type { OneShotTransaction } from "./one_shot_transactions.ts";
 export type * from "./transaction_api.ts";
+export * from "./call_table.ts";
+export * from "./report.ts";
+export type { TransactionsReport } from "./report_schema.ts";

@@ -97,10 +97,7 @@ export interface TransactionCoordinatorDeps extends IdTableDeps {
   readonly jobs: BackgroundJobs;
   readonly routes: Pick<Routes, "mustFindPartition">;
   readonly committedOffsets: Pick<CommittedOffsets, "fetchOffsets" | "lostEnd" | "table">;
-  readonly groups: Pick<
-    GroupCoordinator,
-    "log" | "prepareCommits" | "validateTransactionalCommit" | "writer"
-  >;
+  readonly groups: Pick<GroupCoordinator, "committer" | "log" | "writer">;
   readonly partitions: Pick<TransactionPartitions, "end">;
   readonly producerIds: Pick<CurrentTime, "isOwnProducerId" | "newProducerId">;
   /** Returns the maximum transaction timeout that a producer may request. */
@@ -298,7 +295,7 @@ export class TransactionCoordinator implements TransactionApi {
   async addOffsets(producer: Producer, request: TransactionOffsets): Promise<(unknown | null)[]> {
     const { groups } = this.#deps;
     const { groupId, isOldProtocol = false, member, offsets, owner: caller = "" } = request;
-    const { found, owner } = await groups.prepareCommits(groupId, offsets, caller);
+    const { found, owner } = await groups.committer.prepareCommits(groupId, offsets, caller);
     const commits = found.filter((each): each is OffsetCommit => !(each instanceof Error));
     // A request with only invalid offsets begins no transaction.
     if (offsets.length > 0 && commits.length === 0) return found;
@@ -310,7 +307,7 @@ export class TransactionCoordinator implements TransactionApi {
       // offset as pending.
       const errors = member === null
         ? []
-        : groups.validateTransactionalCommit(groupId, member, commits);
+        : groups.committer.validateTransactionalCommit(groupId, member, commits);
       this.#requireNoPendingOffsets(id.name, groupId, conditions);
       const pending = commits.filter((_, i) => !errors[i]).map((commit) => {
         // Only Kafka clients commit unconditionally, and only their offsets expire.

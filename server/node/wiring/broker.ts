@@ -5,15 +5,16 @@
  */
 
 import { grantedAclsOf } from "../../auth/mod.ts";
-import { ClusterBroker, IsolationDetector } from "../../broker/mod.ts";
+import { type ClusterBroker, createBroker, IsolationDetector } from "../../broker/mod.ts";
 import { createFeatures, type Features } from "../../features/mod.ts";
 import { kafkaSources } from "../../protocols/kafka/client/mod.ts";
-import { ConsumerHistory, diagnosticsOf } from "../../reports/mod.ts";
+import { diagnosticsOf } from "../../reports/mod.ts";
 import { type Base, readOnlyOf } from "./base.ts";
 import type { ClusterLayer } from "./cluster.ts";
 import type { LivenessLayer } from "./liveness.ts";
 import type { ReplicationLayer } from "./replication.ts";
 import type { RoutingLayer } from "./routing.ts";
+import { ConsumerHistory } from "../../features/lag/mod.ts";
 
 /** The components that {@link wireBroker} creates. */
 export interface BrokerLayer {
@@ -60,7 +61,7 @@ export function wireBroker(base: Base, deps: BrokerDeps): BrokerLayer {
     rebalances: groups.calls.groups.rebalances,
     queues: queues.calls.queues,
   });
-  const broker: ClusterBroker = new ClusterBroker({
+  const broker: ClusterBroker = createBroker({
     ...context,
     catchUp,
     laggingNodes,

@@ -17,7 +17,6 @@ import { canonicalName, parsePartitionName, partitionName } from "../../metadata
 import { DecompressionBudget } from "../../records/mod.ts";
 import { producedBatch } from "../../../tests/helpers/records/mod.ts";
 import { type DataWait, WatermarkWait } from "../../controller/mod.ts";
-import { MemoryBroker } from "../../../tests/helpers/kafka/mod.ts";
 import type { Access } from "../../auth/mod.ts";
 import { ClientConnection, type OpenSession, type Session } from "../mod.ts";
 import {
@@ -29,17 +28,20 @@ import {
 import { type HttpSession, PIPELINED_MAX } from "./common/http_session.ts";
 import type { MessagePage } from "./api.ts";
 import { openHttp } from "./mod.ts";
+import { type TestBroker, TestBrokers } from "../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 const ENCODER = new TextEncoder();
 const FRAME_BYTES_MAX = 100_000;
 
-/** An HTTP client connected to a node with an in-memory broker. */
+/** An HTTP client connected to the broker of a test node. */
 class TestClient {
   readonly clock = new RealClock();
   readonly session: Session;
   readonly ended: Promise<void>;
   readonly #own: Connection;
-  readonly memory: MemoryBroker;
   /** The server side of the connection. */
   readonly served: Connection;
   /** Creates further sessions on the same node. */
@@ -55,9 +57,20 @@ class TestClient {
    * @param largeRequests The memory pool that enables large requests.
    * @param other A client whose node this one shares.
    */
-  constructor(
+  static async start(
     fields: Partial<Access> = {},
     awaitQuota = () => Promise.resolve(),
+    largeRequests?: MemoryPool,
+    other?: TestClient,
+  ): Promise<TestClient> {
+    const broker = other?.broker ?? await NODES.start();
+    return new TestClient(broker, fields, awaitQuota, largeRequests, other);
+  }
+
+  constructor(
+    readonly broker: TestBroker,
+    fields: Partial<Access>,
+    awaitQuota: () => Promise<void>,
     largeRequests?: MemoryPool,
     other?: TestClient,
   ) {
@@ -67,19 +80,6 @@ class TestClient {
     const { clock } = this;
     this.#largeMessages = other === undefined ? new MemoryPool(9e6, clock) : other.#largeMessages;
     this.responses = other?.responses ?? new MemoryPool(6 * READ_BYTES_MAX, clock);
-    const memory = other?.memory ?? new MemoryBroker();
-    this.memory = memory;
-    const broker = fake<Broker>(Object.assign(memory, {
-      partitions: {
-        isKnown: () => false,
-        onlyOf: (name: string) => Promise.resolve(name),
-        forKey: async (name: string) =>
-          name.includes("/")
-            ? canonicalName(name)
-            : (await memory.describeTopic(name, { create: true }))!.name,
-      },
-      metrics: () => Promise.reject(new Error("not needed")),
-    }));
     const access = testAccess(broker, fields);
     this.open = other?.open ?? openHttp({
       crc32c: crc32cByTables,
@@ -135,7 +135,7 @@ class TestClient {
 const POST = "POST /v1/topics/logs/messages HTTP/1.1\nHost: localhost\nContent-Type: text/plain\n";
 
 Deno.test("HttpSession serves consecutive requests and has no idle timeout", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   assert.match(await client.until(/live\n$/), /^HTTP\/1\.1 200 OK/);
   assert.equal(client.session.isMidRequest, false);
@@ -151,7 +151,7 @@ Deno.test("HttpSession serves consecutive requests and has no idle timeout", asy
 });
 
 Deno.test("HttpSession takes the host from the Host header, regardless of the path", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   await client.send("GET //localhost/v1/topics HTTP/1.1\nHost: evil.example\n\n");
   // DNS rebinding: evil.example may resolve to this node.
   assert.match(await client.until(/}\n$/), /"code":"unknownHost"/);
@@ -167,7 +167,7 @@ Deno.test("HttpSession takes the host from the Host header, regardless of the pa
 });
 
 Deno.test("HttpSession explains why a request is invalid and what is allowed", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   const ask = async (line: string, body = "", type = "application/json") => {
     const head = `Host: localhost\nContent-Type: ${type}\nContent-Length: ${body.length}\n\n`;
     await client.send(`${line} HTTP/1.1\n${head}${body}`);
@@ -201,7 +201,7 @@ Deno.test("HttpSession explains why a request is invalid and what is allowed", a
 });
 
 Deno.test("HttpSession rejects JSON with too many values, and stops at the first invalid message", async () => {
-  const client = new TestClient({}, undefined, new MemoryPool(5e6, new RealClock()));
+  const client = await TestClient.start({}, undefined, new MemoryPool(5e6, new RealClock()));
   const ask = async (path: string, body: string, type = "application/json") => {
     const head = `Host: localhost\nContent-Type: ${type}\nContent-Length: ${body.length}\n\n`;
     await client.send(`POST /v1/${path} HTTP/1.1\n${head}${body}`);
@@ -219,7 +219,7 @@ Deno.test("HttpSession rejects JSON with too many values, and stops at the first
 });
 
 Deno.test("HttpSession stores the body as a message value if its content type only resembles JSON", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   const head = POST.replace("text/plain", "application/cloudevents+json; charset=utf-8");
   await client.send(`${head}Content-Length: 7\n\n{"a":1}`);
   assert.match(await client.until(/}\n$/), /{"partition":0,"offset":0}/);
@@ -230,7 +230,7 @@ Deno.test("HttpSession stores the body as a message value if its content type on
 });
 
 Deno.test("HttpSession accepts a message without a content type", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   const head = POST.replace("Content-Type: text/plain\n", "");
   await client.send(`${head}Content-Length: 5\n\nhello`);
   assert.match(await client.until(/}\n$/), /{"partition":0,"offset":0}/);
@@ -239,7 +239,7 @@ Deno.test("HttpSession accepts a message without a content type", async () => {
 });
 
 Deno.test("HttpSession rejects compressed bodies instead of storing them undecoded", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   for (const type of ["text/plain", "application/x-ndjson"]) {
     const head = POST.replace("text/plain", type);
     await client.send(`${head}Content-Encoding: gzip\nContent-Length: 0\n\n`);
@@ -264,7 +264,7 @@ Deno.test("HttpSession handles pipelined requests sequentially, up to a limit", 
   };
   const head = "Host: localhost\nAuthorization: Basic YTpi\n\n";
   const request = `GET /v1/nothing HTTP/1.1\n${head}`;
-  const client = new TestClient({ logIn });
+  const client = await TestClient.start({ logIn });
   await client.send(`${request.repeat(PIPELINED_MAX - 1)}GET /v1/last HTTP/1.1\n${head}`);
   const results = await client.until(/no route for \/v1\/last/);
   assert.equal(results.match(/no route for \/v1\/nothing/g)?.length, PIPELINED_MAX - 1);
@@ -280,7 +280,7 @@ Deno.test("HttpSession accounts for queued requests and drops them cheaply on di
   };
   subscribe("http.server.request.start", onRequest);
   const login = Promise.withResolvers<void>();
-  const client = new TestClient({ logIn: () => login.promise });
+  const client = await TestClient.start({ logIn: () => login.promise });
   const request = "GET /v1/nothing HTTP/1.1\nHost: localhost\nAuthorization: Basic YTpi\n\n";
   await client.send(request.repeat(50));
   await until(() => requests.length === 50);
@@ -308,7 +308,7 @@ Deno.test("HttpSession accounts for queued requests and drops them cheaply on di
 Deno.test("HttpSession limits the header bytes of queued requests", async () => {
   const long = "x".repeat(15_000);
   for (const [path, field] of [["/live", long], [`/live?${long}`, ""]]) {
-    const client = new TestClient({ logIn: () => new Promise(() => {}) });
+    const client = await TestClient.start({ logIn: () => new Promise(() => {}) });
     const head = `GET ${path} HTTP/1.1\nHost: localhost\nAuthorization: Basic YTpi\nX: ${field}`;
     await client.send(`${head}\n\n`.repeat(PIPELINED_MAX - 1));
     await client.ended;
@@ -318,7 +318,7 @@ Deno.test("HttpSession limits the header bytes of queued requests", async () => 
 Deno.test("HttpSession throttles a user over quota, even on a new connection", async () => {
   const quota = Promise.withResolvers<void>();
   let isHeldBack = false;
-  const client = new TestClient({}, () => {
+  const client = await TestClient.start({}, () => {
     isHeldBack = true;
     return quota.promise;
   });
@@ -332,7 +332,7 @@ Deno.test("HttpSession throttles a user over quota, even on a new connection", a
 });
 
 Deno.test("HttpSession reports no progress while headers arrive byte by byte", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   await client.until(/live\n$/);
   const { progress } = client.session;
@@ -349,7 +349,7 @@ Deno.test("HttpSession reports no progress while headers arrive byte by byte", a
 });
 
 Deno.test("HttpSession reports progress when a body ends", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   await client.send(`${POST}Content-Length: 2\n\n1`);
   await until(() => client.session.isMidRequest);
   const { progress } = client.session;
@@ -361,7 +361,7 @@ Deno.test("HttpSession reports progress when a body ends", async () => {
 });
 
 Deno.test("HttpSession.end() responds with unavailable if the client is not at fault", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   await client.send("GET /live HTTP/1.1\nHost: localhost\n\n");
   await client.until(/live\n$/);
   await client.send("GET /");
@@ -375,7 +375,7 @@ Deno.test("HttpSession.end() responds with unavailable if the client is not at f
 Deno.test("HttpSession reports the stored lines if a stream gets no memory for a long line", async () => {
   const reserve = () => Promise.reject(new UnavailableError("no memory"));
   const pool = Object.assign(new MemoryPool(1e8, new RealClock()), { reserve });
-  const client = new TestClient({}, undefined, pool);
+  const client = await TestClient.start({}, undefined, pool);
   const head = "POST /v1/topics/logs/messages HTTP/1.1\nHost: localhost\n" +
     "Content-Type: application/x-ndjson\nContent-Length: 3000000\n\n";
   const sent = client.send(`${head}first\n${"x".repeat(2_000_000)}`).catch(() => {});
@@ -385,7 +385,7 @@ Deno.test("HttpSession reports the stored lines if a stream gets no memory for a
 });
 
 Deno.test("HttpSession counts as mid-request within a body, but not between streamed lines", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   const emptyBytes = client.session.bufferedBytes;
   await client.send(`${POST}Content-Length: 10\n\nhalf`);
   await until(() => client.session.isMidRequest);
@@ -404,7 +404,7 @@ Deno.test("HttpSession counts as mid-request within a body, but not between stre
 });
 
 Deno.test("HttpSession rejects an oversized body early and closes the connection", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   await client.send(`${POST}Content-Length: 10000000\n\n${"x".repeat(FRAME_BYTES_MAX + 1)}`);
   const response = await client.until(/}\n$/);
   assert.match(response, /^HTTP\/1\.1 413 .*Connection: close/s);
@@ -414,8 +414,8 @@ Deno.test("HttpSession rejects an oversized body early and closes the connection
 
 Deno.test("HttpSession reserves memory before reading a large body, and releases it afterwards", async () => {
   const pool = new MemoryPool(5e6, new RealClock());
-  const connect = () => new TestClient({}, undefined, pool);
-  const [first, second, leaving] = [connect(), connect(), connect()];
+  const connect = () => TestClient.start({}, undefined, pool);
+  const [first, second, leaving] = [await connect(), await connect(), await connect()];
   const text = "x".repeat(2.2e6); // in the size class of a chunked body
   await first.send(`${POST}Content-Length: ${text.length + 1}\n\n${text}`);
   await until(() => first.session.bufferedBytes > text.length);
@@ -438,7 +438,7 @@ Deno.test("HttpSession reserves memory before reading a large body, and releases
 });
 
 Deno.test("HttpSession accepts an unbounded body only for streamed lines", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   const head = POST.replace("text/plain", "application/x-ndjson-not");
   await client.send(`${head}Content-Length: 10000000\n\n${"x".repeat(FRAME_BYTES_MAX + 1)}`);
   assert.match(await client.until(/}\n$/), /^HTTP\/1\.1 413 /);
@@ -447,7 +447,7 @@ Deno.test("HttpSession accepts an unbounded body only for streamed lines", async
 });
 
 Deno.test("HttpSession doesn't read an oversized login request", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   const length = 50_000;
   const head = "POST /v1/session HTTP/1.1\nHost: localhost\nContent-Type: application/json\n";
   await client.send(`${head}Content-Length: ${length}\n\n${"x".repeat(length)}`);
@@ -457,10 +457,10 @@ Deno.test("HttpSession doesn't read an oversized login request", async () => {
 });
 
 Deno.test("HttpSession responds with an error to non-HTTP input and to oversized headers", async () => {
-  const garbage = new TestClient();
+  const garbage = await TestClient.start();
   await garbage.send("GET nonsense\n\n");
   assert.match(await garbage.until(/}\n$/), /^HTTP\/1\.1 400 .*"code":"invalidRequest"/s);
-  const long = new TestClient();
+  const long = await TestClient.start();
   await long.send(`GET /live HTTP/1.1\nX: ${"x".repeat(20_000)}`);
   assert.match(await long.until(/}\n$/), /^HTTP\/1\.1 431 /);
   for (const client of [garbage, long]) {
@@ -470,15 +470,15 @@ Deno.test("HttpSession responds with an error to non-HTTP input and to oversized
 });
 
 Deno.test("HttpSession ignores a request that follows the last response, and closes although the client doesn't", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   client.session.finish();
   await client.send(`${POST}Content-Length: 1\n\n1`);
   await client.ended;
-  assert.equal(await client.memory.describeTopic("logs", { create: false }), null);
+  assert.equal(await client.broker.describeTopic("logs", { create: false }), null);
 });
 
 Deno.test("HttpSession.finish() closes idle connections and live streams, but completes requests", async () => {
-  const idle = new TestClient();
+  const idle = await TestClient.start();
   const closed = Promise.withResolvers<void>();
   const onRequest = (message: unknown) =>
     (message as { response: ServerResponse }).response.once("close", closed.resolve);
@@ -494,9 +494,9 @@ Deno.test("HttpSession.finish() closes idle connections and live streams, but co
   assert.match(await idle.until(/}\n$/), /^HTTP\/1.1 503 .*Connection: close.*shutting down/s);
   await sent;
   await idle.ended;
-  assert.equal(await idle.memory.describeTopic("logs", { create: false }), null);
+  assert.equal(await idle.broker.describeTopic("logs", { create: false }), null);
 
-  const live = new TestClient();
+  const live = await TestClient.start();
   await live.send(`${POST}Content-Length: 1\n\n1`);
   await live.until(/}\n$/);
   await live.send("GET /v1/topics/logs/messages/live?offset=0 HTTP/1.1\nHost: localhost\n\n");
@@ -504,7 +504,7 @@ Deno.test("HttpSession.finish() closes idle connections and live streams, but co
   live.session.finish();
   await live.ended;
 
-  const busy = new TestClient();
+  const busy = await TestClient.start();
   await busy.send(`${POST}Content-Length: 3\n\non`);
   await until(() => busy.session.isMidRequest);
   busy.session.finish();
@@ -514,7 +514,7 @@ Deno.test("HttpSession.finish() closes idle connections and live streams, but co
 });
 
 Deno.test("HttpSession continues reading in newly added partitions", async () => {
-  const memory = new MemoryBroker();
+  const memory = await NODES.start();
   await memory.describeTopic("logs", { create: true });
   const never = () => ({ done: new Promise<void>(() => {}), cancel: () => {} });
   let growth = (): DataWait => never();
@@ -525,8 +525,8 @@ Deno.test("HttpSession continues reading in newly added partitions", async () =>
       forKey: (name: string) => Promise.resolve(canonicalName(name)),
     },
   }));
-  const connect = () => new TestClient({ broker: () => broker });
-  const [client, live] = [connect(), connect()];
+  const connect = () => TestClient.start({ broker: () => broker });
+  const [client, live] = [await connect(), await connect()];
   const read = async (query: string) => {
     await client.send(`GET /v1/topics/logs/messages?${query} HTTP/1.1\nHost: localhost\n\n`);
     const response = await client.until(/}\n$/);
@@ -560,9 +560,9 @@ Deno.test("HttpSession continues reading in newly added partitions", async () =>
 });
 
 Deno.test("HttpSession adds no partitions to a topic if its settings are rejected", async () => {
-  const memory = new MemoryBroker();
+  const memory = await NODES.start();
   await memory.describeTopic("logs", { create: true });
-  const client = new TestClient({
+  const client = await TestClient.start({
     broker: () =>
       fake<Broker>(Object.assign(memory, {
         changeSettings: () => Promise.reject(new InvalidSettingError("it can't change")),
@@ -580,7 +580,7 @@ Deno.test("HttpSession adds no partitions to a topic if its settings are rejecte
 });
 
 Deno.test("HttpSession applies the request's key to JSON messages that have none", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   const body = '[{"value":"a"},{"value":"b","key":"own"},{"value":"c","key":null}]';
   await client.send(
     `POST /v1/topics/logs/messages?key=alice HTTP/1.1\nHost: localhost\n` +
@@ -595,7 +595,7 @@ Deno.test("HttpSession applies the request's key to JSON messages that have none
 });
 
 Deno.test("HttpSession stops polling for a live stream after the client disconnects", async () => {
-  const memory = new MemoryBroker();
+  const memory = await NODES.start();
   await memory.describeTopic("logs", { create: true });
   const waits: WatermarkWait[] = [];
   const growth = () => {
@@ -603,7 +603,7 @@ Deno.test("HttpSession stops polling for a live stream after the client disconne
     waits.push(wait);
     return wait;
   };
-  const client = new TestClient({
+  const client = await TestClient.start({
     broker: () => fake<Broker>(Object.assign(memory, { waitForData: growth })),
   });
   await client.send("GET /v1/topics/logs/messages/live?offset=0 HTTP/1.1\nHost: localhost\n\n");
@@ -618,14 +618,14 @@ async function until(isTrue: () => boolean): Promise<void> {
 }
 
 Deno.test("HttpSession starts a response only after the client has read the previous one", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   await client.send(`${POST}Content-Length: 90000\n\n${"x".repeat(90_000)}`);
   await client.until(/}\n$/);
   let fetches = 0;
-  const { fetch } = client.memory;
-  client.memory.fetch = (...args) => {
+  const { fetch } = client.broker;
+  client.broker.fetch = (...args) => {
     fetches++;
-    return fetch.apply(client.memory, args);
+    return fetch.apply(client.broker, args);
   };
   const { write } = client.served;
   let take = () => {};
@@ -649,9 +649,11 @@ Deno.test("HttpSession starts a response only after the client has read the prev
 });
 
 Deno.test("HttpSession limits how many live streams send a large message concurrently", async () => {
-  const clients = [new TestClient()];
-  const [{ memory }] = clients as [TestClient];
-  while (clients.length < 4) clients.push(new TestClient({}, undefined, undefined, clients[0]));
+  const clients = [await TestClient.start()];
+  const [{ broker: memory }] = clients as [TestClient];
+  while (clients.length < 4) {
+    clients.push(await TestClient.start({}, undefined, undefined, clients[0]));
+  }
   await memory.createTopic("logs", { partitions: 1, settings: {} });
   await memory.openAppends().append("logs", producedBatch({ values: ["x".repeat(2_000_000)] }));
   const request = "GET /v1/topics/logs/messages/live?offset=0 HTTP/1.1\nHost: localhost\n\n";
@@ -680,9 +682,12 @@ Deno.test("HttpSession limits how many live streams send a large message concurr
 
 for (const route of ["batches?offset=0&waitMs=60000", "messages/live?offset=0"]) {
   Deno.test(`Concurrent tails of ${route} stay within the response budget, and reserve nothing while idle`, async () => {
-    const first = new TestClient();
-    const { memory, responses } = first;
-    const others = Array.from({ length: 4 }, () => new TestClient({}, undefined, undefined, first));
+    const first = await TestClient.start();
+    const { broker: memory, responses } = first;
+    const others = await Array.fromAsync(
+      { length: 4 },
+      () => TestClient.start({}, undefined, undefined, first),
+    );
     const clients = [first, ...others];
     await memory.describeTopic("logs", { create: true });
     const fetch = memory.fetch.bind(memory);
@@ -735,7 +740,7 @@ Deno.test("GET offsets yields to the event loop between many partitions", async 
       });
     },
   });
-  const client = new TestClient({ broker: () => broker });
+  const client = await TestClient.start({ broker: () => broker });
   countTurns();
   await client.send("GET /v1/topics/logs/offsets HTTP/1.1\nHost: localhost\n\n");
   await client.until(/"partition":1199,"logStartOffset":0,"lastStableOffset":1199,[^}]*}]}\n$/);
@@ -748,12 +753,12 @@ Deno.test("GET offsets yields to the event loop between many partitions", async 
 // Regression test: 300 clients that never read their pages used 1 GB, because small pages cost as
 // much as large ones.
 Deno.test("HttpSession reads only a little data for a size-limited page", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   client.responses.charge(client.responses.capacityBytes, { owner: null });
   const body = "x".repeat(1000);
   await client.send(`${POST}Content-Length: ${body.length}\n\n${body}`);
   await client.until(/"offset".*}\n$/);
-  const { memory } = client;
+  const { broker: memory } = client;
   const fetch = memory.fetch.bind(memory);
   const limits: number[] = [];
   memory.fetch = (name, spec) => {
@@ -769,8 +774,8 @@ Deno.test("HttpSession reads only a little data for a size-limited page", async 
 });
 
 Deno.test("DELETE resolves the topic name against current metadata, not the node's stale copy", async () => {
-  const client = new TestClient();
-  const { memory } = client;
+  const client = await TestClient.start();
+  const { broker: memory } = client;
   await memory.createTopic("logs", { partitions: 1, settings: {} });
   const ids: unknown[] = [];
   Object.assign(memory, {
@@ -787,8 +792,8 @@ Deno.test("DELETE resolves the topic name against current metadata, not the node
 });
 
 Deno.test("A search stops reading when its client disconnects", async () => {
-  const client = new TestClient();
-  const { memory } = client;
+  const client = await TestClient.start();
+  const { broker: memory } = client;
   await memory.describeTopic("logs", { create: true });
   await memory.openAppends().append("logs", producedBatch({ values: Array(1000).fill("hay") }));
   const fetch = memory.fetch.bind(memory);
@@ -807,7 +812,7 @@ Deno.test("A search stops reading when its client disconnects", async () => {
 });
 
 /** Creates the topic `logs` with offsets 0 to 9, and returns its cursor for an offset. */
-async function fillLogs({ memory }: TestClient): Promise<(offset: number) => string> {
+async function fillLogs({ broker: memory }: TestClient): Promise<(offset: number) => string> {
   const { topicId } = await memory.createTopic("logs", { partitions: 1, settings: {} });
   const values = Array.from({ length: 10 }, (_, offset) => `m${offset}`);
   await memory.openAppends().append("logs", producedBatch({ values }));
@@ -815,9 +820,9 @@ async function fillLogs({ memory }: TestClient): Promise<(offset: number) => str
 }
 
 Deno.test("A page reports deleted messages once, unless it starts at the oldest or reads backward", async () => {
-  const client = new TestClient();
+  const client = await TestClient.start();
   const cursorAt = await fillLogs(client);
-  await client.memory.deleteRecords("logs", 6);
+  await client.broker.deleteRecords("logs", 6);
   const read = async (query: string): Promise<MessagePage> => {
     await client.send(`GET /v1/topics/logs/messages?${query} HTTP/1.1\nHost: localhost\n\n`);
     return JSON.parse((await client.until(/}\n$/)).split("\r\n\r\n")[1]!);
@@ -846,11 +851,11 @@ Deno.test("A page reports deleted messages once, unless it starts at the oldest 
 });
 
 Deno.test("A live stream reports deleted messages in an event whose id is past them", async () => {
-  const node = new TestClient();
+  const node = await TestClient.start();
   const cursorAt = await fillLogs(node);
-  await node.memory.deleteRecords("logs", 6);
+  await node.broker.deleteRecords("logs", 6);
   const follow = async (query: string, header = "") => {
-    const client = new TestClient({}, undefined, undefined, node);
+    const client = await TestClient.start({}, undefined, undefined, node);
     const line = `GET /v1/topics/logs/messages/live${query} HTTP/1.1`;
     await client.send(`${line}\nHost: localhost\n${header}\n`);
     const text = await client.until(/"m9"/);

@@ -7,12 +7,16 @@ import { DisconnectError, LARGE_REQUEST_BYTES_MIN } from "../mod.ts";
 import type { HeldRequest } from "../../features/groups/mod.ts";
 import { ELEMENTS_PER_STEP, ERROR_CODES } from "./codec/mod.ts";
 import { decodeResponse } from "./client/mod.ts";
-import { MemoryBroker, TestClient } from "../../../tests/helpers/kafka/mod.ts";
+import { TestClient } from "../../../tests/helpers/kafka/mod.ts";
+import { TestBrokers } from "../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 const batchOf = (...values: string[]) => producedBatch({ values });
 
 async function clientWithTopic(partitions = 1) {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
   const created = await client.ask("CreateTopics", 7, {
     topics: [{ name: "t", numPartitions: partitions, replicationFactor: -1 }],
@@ -280,13 +284,13 @@ Deno.test("KafkaSession rejects each corrupt batch with its own error", async ()
 });
 
 Deno.test("KafkaSession closes the connection after a malformed request", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   await client.send(Uint8Array.of(0, 0, 0, 4, 0, 99, 0, 0));
   await assert.rejects(client.ended, DisconnectError);
 });
 
 Deno.test("KafkaSession closes the connection after an oversized request and reports the reason", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   await client.send(Uint8Array.of(0x7f, 0, 0, 0));
   await assert.rejects(client.ended, /request of 2130706432 bytes exceeds the limit of 1000000/);
 });
@@ -316,7 +320,7 @@ Deno.test("KafkaSession responds to an oversized Produce request and stores the 
 });
 
 Deno.test("KafkaSession keeps reading an oversized request, and disconnects if it is malformed", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   // Produce version 9, with a client id that exceeds the size limit for non-batch fields.
   await client.send(Uint8Array.of(0x3f, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 1, 0, 4));
   while (client.session.progress < 2) await new Promise((resolve) => setTimeout(resolve));
@@ -326,7 +330,7 @@ Deno.test("KafkaSession keeps reading an oversized request, and disconnects if i
 });
 
 Deno.test("KafkaSession reports which client is too old and how to fix it", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const oldProduce = [0, 0, 0, 1, 0, 0, 0, 7, 0, 3, ...new TextEncoder().encode("old")];
   await assert.rejects(client.exchange(Uint8Array.from(oldProduce)));
   await assert.rejects(
@@ -341,7 +345,7 @@ Deno.test("KafkaSession blames an old version only if a newer one is supported",
     [[0, 0, 0, 30], /Version 30 of API Produce is not supported \(supported: 3 to 12\)\.$/],
   ] as const;
   for (const [keyAndVersion, reason] of cases) {
-    const client = new TestClient(new MemoryBroker());
+    const client = new TestClient(await NODES.start());
     await assert.rejects(client.exchange(Uint8Array.of(...keyAndVersion, 0, 0, 0, 7, 0, 0)));
     await assert.rejects(client.ended, reason);
   }
@@ -351,7 +355,7 @@ Deno.test("KafkaSession reports no part of a SASL token that arrives in place of
   for (const user of ["alice", "A", ""]) {
     const reasons = [];
     for (const password of ["the-first-password", "another-long-secret"]) {
-      const client = new TestClient(new MemoryBroker());
+      const client = new TestClient(await NODES.start());
       await assert.rejects(client.exchange(new TextEncoder().encode(`\0${user}\0${password}`)));
       reasons.push(await client.ended.then(() => "", (error) => error.message));
     }
@@ -361,7 +365,7 @@ Deno.test("KafkaSession reports no part of a SASL token that arrives in place of
 });
 
 Deno.test("KafkaSession responds to an unsupported ApiVersions version with the supported versions", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const request = Uint8Array.of(0, 18, 0, 99, 0, 0, 0, 1);
   const header = { api: "ApiVersions", version: 0, clientId: null, correlationId: 1 } as const;
   const { apiKeys, errorCode } = decodeResponse(header, await client.exchange(request));
@@ -372,7 +376,10 @@ Deno.test("KafkaSession responds to an unsupported ApiVersions version with the 
 Deno.test("KafkaSession releases the reservation of a large ApiVersions request", async () => {
   const lengthBytes = 2 * LARGE_REQUEST_BYTES_MIN;
   const largeRequests = new MemoryPool(lengthBytes, new RealClock());
-  const client = new TestClient(new MemoryBroker(), { largeRequests, maxFrameBytes: lengthBytes });
+  const client = new TestClient(await NODES.start(), {
+    largeRequests,
+    maxFrameBytes: lengthBytes,
+  });
   const request = new Uint8Array(lengthBytes);
   request.set([0, 18, 0, 99]);
   await client.exchange(request);
@@ -380,7 +387,7 @@ Deno.test("KafkaSession releases the reservation of a large ApiVersions request"
 });
 
 Deno.test("KafkaSession returns a coordinator for each group and transactional id", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const find = async (keyType: number) => {
     const request = { coordinatorKeys: ["a", "b"], keyType };
     const { coordinators } = await client.ask("FindCoordinator", 4, request);
@@ -392,7 +399,7 @@ Deno.test("KafkaSession returns a coordinator for each group and transactional i
 });
 
 Deno.test("KafkaSession accepts a manual replica assignment only if it lists exactly the cluster's nodes", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const assign = async (name: string, brokerIds: number[]) => {
     const assignments = [0, 1].map((partitionIndex) => ({ partitionIndex, brokerIds }));
     const defaults = { numPartitions: -1, replicationFactor: -1 };
@@ -422,7 +429,7 @@ Deno.test("KafkaSession rejects DeleteRecords with an invalid offset", async () 
 
 Deno.test("KafkaSession rejects DeleteRecords only if the cleanup policy is compact alone", async () => {
   for (const value of ["compact", "compact,delete", ""]) {
-    const client = new TestClient(new MemoryBroker());
+    const client = new TestClient(await NODES.start());
     const configs = [{ name: "cleanup.policy", value }];
     await client.ask("CreateTopics", 7, {
       topics: [{ name: "t", numPartitions: 1, replicationFactor: -1, configs }],
@@ -442,7 +449,7 @@ Deno.test("KafkaSession rejects DeleteRecords only if the cleanup policy is comp
 Deno.test("KafkaSession releases the response memory if a Fetch fails", async () => {
   const responses = new MemoryPool(1e7, new RealClock());
   const topicName = () => Promise.reject(new UnavailableError("this node is starting"));
-  const broker = Object.assign(new MemoryBroker(), { topicName, emptyFetchFrom: () => null });
+  const broker = Object.assign(await NODES.start(), { topicName, emptyFetchFrom: () => null });
   const client = new TestClient(broker, { responses });
   const topic = "0b5a3c1e-0000-5000-8000-000000000001";
   const topics = [fetchFrom(0), { ...fetchFrom(0), topic }];
@@ -539,7 +546,7 @@ Deno.test("KafkaSession.finish() also responds to requests that it reads while w
 Deno.test("KafkaSession releases a large JoinGroup's reservation and buffer once the coordinator accounts for it", async () => {
   const headroomBytes = 2 * LARGE_REQUEST_BYTES_MIN;
   const largeRequests = new MemoryPool(headroomBytes, new RealClock());
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const held = Promise.withResolvers<HeldRequest>();
   const joined = Promise.withResolvers<never>();
   broker.groups.join = (_, request) => (held.resolve(request.held!), joined.promise);
@@ -574,7 +581,7 @@ Deno.test("KafkaSession decodes and encodes a message with many elements over se
   }
   // The time slice never expires.
   const turns = new CountedTurns(Object.assign(new RealClock(), { nowMs: () => 0 }));
-  const client = new TestClient(new MemoryBroker(), { scheduler: turns });
+  const client = new TestClient(await NODES.start(), { scheduler: turns });
   const topics = Array.from({ length: elements }, (_, i) => ({ name: `t${i}` }));
   const all = await client.ask("Metadata", 4, { topics, allowAutoTopicCreation: false });
   assert.equal(all.topics.length, elements);

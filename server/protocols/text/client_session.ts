@@ -17,8 +17,7 @@ import { RecordReader } from "../../../storage/mod.ts";
 import { type Clock, hostOf, type Scheduler, unreachable } from "../../../world/mod.ts";
 import type { Broker } from "../../broker/mod.ts";
 import type { Access } from "../../auth/mod.ts";
-import { READ_BYTES_MAX } from "../../common/mod.ts";
-import type { SharedReports } from "../../reports/mod.ts";
+import { READ_BYTES_MAX, type SharedReports } from "../../common/mod.ts";
 import {
   type AcceptedClient,
   type ClientConnection,

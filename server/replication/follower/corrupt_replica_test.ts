@@ -117,11 +117,11 @@ Deno.test("Replicas resumes from the replacement that the previous process copie
   await until(() => holder.store.get(replacementLogName(target)) === undefined);
 });
 
-Deno.test("Replicas.collectGarbage() deletes abandoned replacements", async () => {
+Deno.test("ReplicaCleaner.collectGarbage() deletes abandoned replacements", async () => {
   const holder = await TestFollower.start();
   await holder.store.create(replacementLogName(target)).append(located(0, "a").batch);
   holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(replacementLogName(target)), undefined);
 });
 

@@ -44,8 +44,8 @@ Deno.test("Replicas keeps a committed tail if it applies the seal and a trim tog
   const { follower, partition } = await followerWithTail();
   follower.replicas.partitionChanged(partition, 1);
   partition.segments.shift();
-  await follower.replicas.segmentsRemoved("t");
-  await follower.replicas.collectGarbage();
+  await follower.replicas.cleaner.segmentsRemoved("t");
+  await follower.replicas.cleaner.collectGarbage();
   assert.ok(follower.store.get(logNameOf(target)) === undefined);
   assert.equal(follower.store.get(TAIL)?.endOffset, 3);
 });
@@ -54,15 +54,15 @@ Deno.test("Replicas keeps the tail of a moved replica until its topic is deleted
   const { follower, partition } = await followerWithTail();
   partition.segments[0]!.replicas = [LEADER, 3];
   follower.replicas.partitionChanged(partition, 1);
-  await follower.replicas.collectGarbage();
+  await follower.replicas.cleaner.collectGarbage();
   assert.equal(follower.store.get(logNameOf(target)), undefined);
   assert.equal(follower.store.get(TAIL)?.endOffset, 3);
   follower.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
-  await follower.replicas.collectGarbage();
+  await follower.replicas.cleaner.collectGarbage();
   assert.equal(follower.store.get(TAIL), undefined);
 });
 
-Deno.test("Replicas.collectGarbage() frees a full disk, although a tail doesn't fit", async () => {
+Deno.test("ReplicaCleaner.collectGarbage() frees a full disk, although a tail doesn't fit", async () => {
   const { follower, partition } = await followerWithTail();
   const { drive, replicas, state, store } = follower;
   partition.segments[0]!.replicas = [LEADER, 3];
@@ -73,13 +73,13 @@ Deno.test("Replicas.collectGarbage() frees a full disk, although a tail doesn't 
   let count = 0;
   while (await append(count) !== "failed") count++;
   replicas.partitionChanged(partition, 1);
-  await assert.rejects(replicas.collectGarbage(), { name: "DiskFullError" });
+  await assert.rejects(replicas.cleaner.collectGarbage(), { name: "DiskFullError" });
   assert.deepEqual(replicas.tails.committed, [], "an incomplete copy is reported as kept");
   state.apply({ kind: "deleteTopic", topic: "u", topicEpoch: 1 }, []);
-  await replicas.collectGarbage().catch(() => {});
+  await replicas.cleaner.collectGarbage().catch(() => {});
   assert.ok(store.get(logNameOf(other)) === undefined);
   drive.capacityBytes = Infinity;
-  await replicas.collectGarbage();
+  await replicas.cleaner.collectGarbage();
   assert.equal(store.get(TAIL)?.endOffset, 3);
 });
 

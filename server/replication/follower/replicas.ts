@@ -27,7 +27,6 @@ import {
   lastIntactControl,
   logNameOf,
   parseSegmentLogName,
-  replicaOfReplacement,
   segmentLogName,
   type SegmentTarget,
   SharedDigests,
@@ -51,7 +50,7 @@ import {
 } from "./replica_copier.ts";
 import { KeptTails } from "./kept_tails.ts";
 import type { ReplicasDeps } from "./replicas_parts.ts";
-import { UnregisteredCopies } from "./unregistered_copies.ts";
+import { ReplicaCleaner } from "./replica_cleaner.ts";
 
 /**
  * Backoff between requests for a missing tail. A record that is corrupt on all replicas is retried
@@ -66,12 +65,6 @@ const COMPLETE_BACKOFF = new Backoff({ minMs: 200, maxMs: 5000 });
  * would overload it.
  */
 const READY_WAIT_MS = 3000;
-
-/** Minimum interval between scans for the logs of deleted segments and topics, in milliseconds. */
-const SCAN_INTERVAL_MS = 250;
-
-/** Maximum number of logs that are deleted concurrently. */
-const DELETES_MAX = 256;
 
 /**
  * A follower's response to the leader. `rejected`: it no longer follows this leader in the segment.
@@ -118,24 +111,15 @@ export class Replicas {
    */
   readonly unrepaired: Set<SegmentTarget> = new Set();
   readonly tails: KeptTails;
+  readonly cleaner: ReplicaCleaner;
   readonly #deps: ReplicasDeps;
   /**
    * Active replicas by log name: open segments, and sealed segments that are being truncated or
    * completed.
    */
   readonly #live: Map<string, Replica> = new Map();
-  readonly #unregisteredCopies: UnregisteredCopies;
   readonly #copier: ReplicaCopier;
   readonly #digests: SharedDigests;
-  /**
-   * Partitions with deleted segments whose replicas the next scan deletes. `null` stands for all
-   * partitions.
-   */
-  readonly #partitionsToScan: Set<string | null> = new Set();
-  #pendingScan: Promise<void> | null = null;
-  #lastScanMs = -Infinity;
-  /** Logs that are being deleted, by name. */
-  readonly #deletions: Map<string, Promise<void>> = new Map();
   /**
    * ⛔ False until the node has determined its uncertain segments. While false, all replicas count
    * as uncertain.
@@ -166,10 +150,15 @@ export class Replicas {
       digests: this.#digests,
       scheduler: deps.clock.scheduler,
     });
-    this.#unregisteredCopies = new UnregisteredCopies(
-      deps.clock,
-      deps.store.list().map(({ name }) => name),
-    );
+    this.cleaner = new ReplicaCleaner({
+      ...deps,
+      live: this.#live,
+      tails: this.tails,
+      unrepaired: this.unrepaired,
+      completionJob: this.#completionJob,
+      isReady: () => this.#isReady,
+      replicaOf: (target) => this.#replicaOf(target),
+    });
   }
 
   /**
@@ -386,9 +375,9 @@ export class Replicas {
       await requireSpaceToRehydrate(this.#deps, info!.bytes! - copiedBytes);
     }
     requireNotDeleted(this.#deps.metadata(), target);
-    const endCopy = this.#unregisteredCopies.begin(name);
+    const endCopy = this.cleaner.unregisteredCopies.begin(name);
     try {
-      await this.#deletions.get(name)?.catch(() => {}); // don't copy into a log that is being deleted
+      await this.cleaner.deletionOf(name)?.catch(() => {}); // don't copy into a log that is being deleted
       const replica = this.#replicaOf(target);
       return await replica.repair(() => copy(replica));
     } finally {
@@ -412,11 +401,11 @@ export class Replicas {
     const info = segmentOf(partition, segment);
     if (info) this.#alignIfSealed(partition, info);
     // A segment can also be missing from metadata because it is *folded*: only a manifest in the
-    // bucket lists it (`metadata/folds.ts`). ⛔ Don't delete its log here. This node may be
+    // bucket lists it (`metadata/backup/folds.ts`). ⛔ Don't delete its log here. This node may be
     // replaying old commands, and a later command may assign it that replica again.
     // `collectGarbage`, which runs on current metadata, deletes such logs.
     else if (foldedRangeOf(partition, segment) === undefined) {
-      this.#deleteObsolete([segmentLogName(partition.name, segment)], partition.name);
+      this.cleaner.deleteObsolete([segmentLogName(partition.name, segment)], partition.name);
     }
   }
 
@@ -435,19 +424,11 @@ export class Replicas {
     if (replica !== undefined) this.tails.onSealed(replica, info);
     if (!info.replicas.includes(this.#deps.nodeId)) {
       this.#aligning.delete(info);
-      this.#maybeForget(target);
+      this.cleaner.maybeForget(target);
     } else if (!this.#isAligned(logNameOf(target), info)) {
       this.#aligning.set(info, info.replicas);
       this.#alignWithSeal(target, info);
     }
-  }
-
-  /**
-   * Forgets a replica that is no longer assigned. One with a tail to keep still needs its high
-   * watermark.
-   */
-  #maybeForget(target: SegmentTarget): void {
-    if (!this.#hasTailToKeep(target)) this.#live.delete(logNameOf(target));
   }
 
   /** Whether the log is intact, has exactly the sealed length, and is not in use. */
@@ -458,77 +439,6 @@ export class Replicas {
     const isComplete = (held?.endPosition ?? 0) === info.length &&
       (held?.durablePosition ?? 0) === info.length && !held?.damage.length;
     return isComplete && !this.#live.has(name);
-  }
-
-  /**
-   * Deletes the replicas of a partition's deleted segments (`null`: of all partitions), even during
-   * a copy. Stale metadata is safe here, because a deleted segment is never recreated.
-   *
-   * Concurrent calls share one scan of the node's logs. Thousands of topics may be deleted
-   * together, and one scan per topic would block the node until its peers declare it down.
-   */
-  segmentsRemoved(partition: string | null): Promise<void> {
-    this.#partitionsToScan.add(partition);
-    return this.#pendingScan ??= this.#awaitRemovalScan().then(() => {
-      const [first = null, ...others] = this.#partitionsToScan;
-      this.#partitionsToScan.clear();
-      this.#pendingScan = null;
-      const partition = others.length === 0 ? first : null;
-      return this.#deleteObsolete(this.#obsoleteLogsOf(partition), partition);
-    });
-  }
-
-  /**
-   * Rate-limits the scans. Otherwise each of thousands of sequential topic deletions would wait for
-   * a full scan.
-   */
-  async #awaitRemovalScan(): Promise<void> {
-    const { clock } = this.#deps;
-    const delayMs = this.#lastScanMs + SCAN_INTERVAL_MS - clock.nowMs();
-    if (delayMs > 0) await sleep(clock, delayMs);
-    this.#lastScanMs = clock.nowMs();
-  }
-
-  #obsoleteLogsOf(partition: string | null): string[] {
-    const { metadata, store } = this.#deps;
-    const prefix = partition === null ? "" : segmentLogName(partition, "");
-    // A replica whose log is missing is not in the store.
-    const names = new Set([
-      ...store.list().map(({ name }) => name),
-      ...this.unrepaired.values().map(logNameOf),
-    ]);
-    return [...names].filter((name) => {
-      const target = name.startsWith(prefix) ? parseSegmentLogName(name) : null;
-      return target !== null && metadata().isGone(target);
-    });
-  }
-
-  /** @param partition Used only for logging. `null` if the logs belong to several partitions. */
-  async #deleteObsolete(names: readonly string[], partition: string | null): Promise<void> {
-    const { isDeleteDeferred, logger, store } = this.#deps;
-    for (const name of names) {
-      const replica = this.#live.get(name);
-      if (replica !== undefined) this.#completionJob.forget(segmentSubject(replica));
-      this.#live.delete(name);
-    }
-    const held = names.filter((name) =>
-      store.get(name) !== undefined && !isDeleteDeferred(name) && !this.tails.isPending(name)
-    );
-    try {
-      // Concurrent deletions share syncs.
-      for (let i = 0; i < held.length; i += DELETES_MAX) {
-        await Promise.all(held.slice(i, i + DELETES_MAX).map((name) => this.#delete(name)));
-      }
-    } catch (error) {
-      // Only log the failure, because the logs get deleted anyway. The log store already treats a
-      // log whose deletion failed as deleted, and persists that once it has free space. Logs that
-      // the loop didn't reach, or that reappear after a crash, are deleted at the next startup or
-      // when retention next trims the partition.
-      logger.log("warn", "failed to delete obsolete segments; will retry", {
-        partition,
-        reason: (error as Error).message,
-      });
-    }
   }
 
   /**
@@ -550,103 +460,6 @@ export class Replicas {
     const digest = await this.#digests.of(log);
     await log.sync();
     return digest;
-  }
-
-  /**
-   * Deletes replicas that metadata no longer assigns to this node, and obsolete fences. ⛔ Refresh
-   * metadata immediately before the call: stale metadata may lack a new assignment.
-   *
-   * Metadata can still become stale during the scan, which yields to the event loop. A repair may
-   * then assign this node a replica that it has just copied here. `UnregisteredCopies` keeps such
-   * recent copies from being deleted, for a limited time. ⛔ That time limit is checked only at the
-   * start of this call, so that no copy loses its protection during the scan.
-   */
-  async collectGarbage(): Promise<void> {
-    const { clock, store } = this.#deps;
-    this.#unregisteredCopies.expire();
-    // Free the in-memory `Replica` objects of segments that are deleted or belong to other nodes.
-    // Two kinds would otherwise leak: those of copies that a repair never added to metadata, and
-    // those that a late fence request created, which have no log.
-    await clock.scheduler.forEach(this.#live, ([name, target]) => {
-      const isUnneeded = this.#isOnOtherNodes(target) && !this.#unregisteredCopies.has(name);
-      if (isUnneeded || this.#deps.metadata().isGone(target)) this.#maybeForget(target);
-    });
-    await this.tails.collectGarbage();
-    const withTails: string[] = [];
-    await clock.scheduler.forEach(store.list(), ({ name }) => {
-      if (!this.#isUnneeded(name)) return;
-      const target = parseSegmentLogName(name);
-      const hasTail = target !== null && this.#hasTailToKeep(target);
-      if (!hasTail && !this.tails.isPending(name)) return this.#deleteUnneeded(name);
-      withTails.push(name);
-    });
-    // Until the node is ready, `settleUncertain` rewrites the fences.
-    if (this.#isReady) await this.#deps.fences.shrink(this.#deps.isEnded);
-    // Tails go last: on a full disk, their copies need the space that the deletions have freed.
-    await this.tails.keepPending();
-    for (const name of withTails) if (this.#isUnneeded(name)) await this.#deleteUnneeded(name);
-  }
-
-  #isUnneeded(name: string): boolean {
-    const replaced = replicaOfReplacement(name);
-    // The replacement is abandoned, or its segment has moved to other nodes.
-    if (replaced !== null) return !this.#live.has(replaced);
-    const target = parseSegmentLogName(name);
-    if (target === null) return false;
-    if (this.#deps.metadata().isGone(target)) return !this.#deps.isDeleteDeferred(name);
-    return (!this.#live.has(name) || this.#hasTailToKeep(target)) &&
-      !this.#unregisteredCopies.has(name) &&
-      this.#isOnOtherNodes(target);
-  }
-
-  #hasTailToKeep(target: SegmentTarget): boolean {
-    return this.tails.mustKeep(this.#deps.store.get(logNameOf(target)), this.#infoOf(target));
-  }
-
-  async #deleteUnneeded(name: string): Promise<void> {
-    const { logger, metadata, store } = this.#deps;
-    if (store.get(name) === undefined) return; // deleted concurrently
-    const target = parseSegmentLogName(name);
-    if (target === null) return await store.delete(name);
-    if (this.#hasTailToKeep(target)) {
-      const replica = this.#replicaOf(target);
-      await replica.repair(() => this.tails.maybeKeep(replica, this.#infoOf(target)));
-      if (replica.isDeleted || !this.#isUnneeded(name)) return;
-      this.#live.delete(name);
-    }
-    const isGone = metadata().isGone(target);
-    await this.#delete(name);
-    if (!isGone) logger.log("info", "deleted a replica that is no longer assigned", { ...target });
-  }
-
-  /** Whether a sealed segment is assigned to other nodes, or only to the bucket. */
-  #isOnOtherNodes(target: SegmentTarget): boolean {
-    const partition = this.#deps.metadata().partitions.get(target.partition);
-    if (partition !== undefined && foldedRangeOf(partition, target.segment) !== undefined) {
-      // A later generation belongs to a compaction run that started after an unfold.
-      return (target.generation ?? 0) <= partition.compaction.generation;
-    }
-    const info = this.#infoOf(target);
-    return info !== undefined && info.count !== null &&
-      !info.replicas.includes(this.#deps.nodeId);
-  }
-
-  #delete(name: string): Promise<void> {
-    const deletion = this.#deleteNow(name).finally(() => this.#deletions.delete(name));
-    this.#deletions.set(name, deletion);
-    return deletion;
-  }
-
-  async #deleteNow(name: string): Promise<void> {
-    const target = parseSegmentLogName(name)!;
-    const emit = emitterOf(this.#deps.events, target);
-    assert(
-      !this.#infoOf(target)?.replicas.includes(this.#deps.nodeId),
-      "a node never deletes a replica that metadata assigns to it",
-    );
-    emit?.({ kind: "delete" });
-    await this.#deps.store.delete(name);
-    emit?.({ kind: "deleted" });
   }
 
   #infoOf(target: SegmentTarget): SegmentInfo | undefined {

@@ -264,10 +264,10 @@ Deno.test("Replicas.complete() truncates a stale replica that had left the repli
   assert.equal((await holder.replicas.digest(target)).length, 1);
 });
 
-Deno.test("Replicas.collectGarbage() drops the fences of ended segments once they are the majority", async () => {
+Deno.test("ReplicaCleaner.collectGarbage() drops the fences of ended segments once they are the majority", async () => {
   const holder = await TestFollower.start();
   const fenced = async (): Promise<number[]> => {
-    await holder.replicas.collectGarbage();
+    await holder.replicas.cleaner.collectGarbage();
     return holder.fences.fenced.map(({ segment }) => segment);
   };
   await holder.replicas.fence(target);
@@ -284,7 +284,7 @@ Deno.test("Replicas.collectGarbage() drops the fences of ended segments once the
   assert.deepEqual(await fenced(), [3]);
 });
 
-Deno.test("Replicas.collectGarbage() retains a copy that a repair may be about to register", async () => {
+Deno.test("ReplicaCleaner.collectGarbage() retains a copy that a repair may be about to register", async () => {
   const holder = await TestFollower.start();
   const partition = () => holder.state.partitions.get("t")!;
   const name = segmentLogName("t", 1);
@@ -292,25 +292,25 @@ Deno.test("Replicas.collectGarbage() retains a copy that a repair may be about t
   sealAt(holder.state, 1);
   holder.state.apply(repairing(holder.state, "dropReplica", { ...target, node: 2 }), []);
   holder.replicas.partitionChanged(partition(), null);
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(name), undefined, "other nodes hold it");
   await holder.replicas.complete(target, { from: 3, end: 1 });
   // The replica set changes again, on other nodes.
   holder.state.apply(repairing(holder.state, "dropReplica", { ...target, node: 1 }), []);
   holder.replicas.partitionChanged(partition(), null);
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(name)?.endPosition, 1);
   // The comparison may take a minute, and the following command also takes time.
   const nowMs = holder.clock.nowMs.bind(holder.clock);
   holder.clock.nowMs = () => nowMs() + 60_000 + 5000;
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(name)?.endPosition, 1);
   holder.clock.nowMs = () => nowMs() + 75_000;
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(name), undefined);
 });
 
-Deno.test("Replicas.collectGarbage() deletes a copy that was never registered, even if nothing else changes", async () => {
+Deno.test("ReplicaCleaner.collectGarbage() deletes a copy that was never registered, even if nothing else changes", async () => {
   const holder = await TestFollower.start();
   const name = segmentLogName("t", 1);
   sealAt(holder.state, 1);
@@ -319,11 +319,11 @@ Deno.test("Replicas.collectGarbage() deletes a copy that was never registered, e
   await holder.replicas.complete(target, { from: 3, end: 1 });
   const nowMs = holder.clock.nowMs.bind(holder.clock);
   holder.clock.nowMs = () => nowMs() + 75_000;
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(name)?.endPosition, undefined);
 });
 
-Deno.test("Replicas.collectGarbage() retains a copy while any call is still writing it", async () => {
+Deno.test("ReplicaCleaner.collectGarbage() retains a copy while any call is still writing it", async () => {
   const holder = await TestFollower.start();
   const name = segmentLogName("t", 1);
   sealAt(holder.state, 2);
@@ -341,11 +341,11 @@ Deno.test("Replicas.collectGarbage() retains a copy while any call is still writ
   await assert.rejects(first, /broke/);
   const nowMs = holder.clock.nowMs.bind(holder.clock);
   holder.clock.nowMs = () => nowMs() + 75_000;
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(name)?.endPosition, 1);
 });
 
-Deno.test("Replicas.collectGarbage() yields to the event loop, and retains concurrent copies", async () => {
+Deno.test("ReplicaCleaner.collectGarbage() yields to the event loop, and retains concurrent copies", async () => {
   const holder = await TestFollower.start();
   const { clock, replicas, state, store } = holder;
   for (let i = 0; i < 1000; i++) store.create(`other/${i}`);
@@ -354,7 +354,7 @@ Deno.test("Replicas.collectGarbage() yields to the event loop, and retains concu
   sealAt(state, 1);
   state.apply(repairing(state, "dropReplica", { ...target, node: 2 }), []);
   replicas.partitionChanged(state.partitions.get("t")!, null);
-  const collected = replicas.collectGarbage();
+  const collected = replicas.cleaner.collectGarbage();
   await nextTurn(clock);
   // A repair moves the segment back to this node. Metadata records that only after the copy.
   await replicas.complete(target, { from: 3, end: 1 });
@@ -362,7 +362,7 @@ Deno.test("Replicas.collectGarbage() yields to the event loop, and retains concu
   assert.equal(store.get(name)?.endPosition, 1);
 });
 
-Deno.test("Replicas.collectGarbage() retains a copy from the previous process for the same duration", async () => {
+Deno.test("ReplicaCleaner.collectGarbage() retains a copy from the previous process for the same duration", async () => {
   const holder = await TestFollower.start();
   const name = segmentLogName("t", 1);
   sealAt(holder.state, 1);
@@ -370,11 +370,11 @@ Deno.test("Replicas.collectGarbage() retains a copy from the previous process fo
   await holder.replicas.complete(target, { from: 3, end: 1 });
   holder.drive.kill();
   await holder.open();
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(name)?.endPosition, 1);
   const nowMs = holder.clock.nowMs.bind(holder.clock);
   holder.clock.nowMs = () => nowMs() + 75_000;
-  await holder.replicas.collectGarbage();
+  await holder.replicas.cleaner.collectGarbage();
   assert.equal(holder.store.get(name), undefined);
 });
 
@@ -415,12 +415,12 @@ Deno.test("Replicas.fence() fails for a deleted partition, and creates no replic
   const asked = holder.replicas.fence(target);
   holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
   await assert.rejects(asked, /: segment .+ was deleted/);
-  await holder.replicas.segmentsRemoved("t");
+  await holder.replicas.cleaner.segmentsRemoved("t");
   await assert.rejects(holder.replicas.fence(target), /: segment .+ was deleted/);
   assert.equal(holder.store.get(segmentLogName("t", 1)), undefined);
 });
 
-Deno.test("Replicas.segmentsRemoved() scans the logs once for all topics that are deleted together", async () => {
+Deno.test("ReplicaCleaner.segmentsRemoved() scans the logs once for all topics that are deleted together", async () => {
   const holder = await TestFollower.start();
   const { clock, replicas, state, store } = holder;
   const topics = ["t", "u", "v", "later1", "later2"];
@@ -436,7 +436,7 @@ Deno.test("Replicas.segmentsRemoved() scans the logs once for all topics that ar
   };
   const remove = (topic: string) => {
     state.apply({ kind: "deleteTopic", topic, topicEpoch: 1 }, []);
-    return replicas.segmentsRemoved(topic);
+    return replicas.cleaner.segmentsRemoved(topic);
   };
   await Promise.all(topics.slice(0, 3).map(remove));
   assert.equal(looks, 1);

@@ -40,8 +40,8 @@ export interface StoredLog extends LogSource {
 /**
  * Opens a log in the bucket, or returns `null` if metadata doesn't list it as uploaded. With
  * `isNonBlocking`, a call that would wait throws {@link WouldBlockError}. Old segments may be
- * listed only in a manifest in the bucket, and not in metadata (see `metadata/folds.ts`). For
- * those, pass the manifest's entry as `known`.
+ * listed only in a manifest in the bucket, and not in metadata (see `metadata/backup/folds.ts`).
+ * For those, pass the manifest's entry as `known`.
  */
 export type StoredLogs = (
   target: SegmentTarget,

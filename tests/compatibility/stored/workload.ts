@@ -14,7 +14,6 @@ import { DELIVER_AFTER } from "../../../server/features/queues/control_headers.t
 import { isFolded } from "../../../server/metadata/mod.ts";
 import { BatchWriter } from "../../../server/records/mod.ts";
 import { digestOf } from "../../../server/replication/mod.ts";
-import { damageOf } from "../../../server/reports/mod.ts";
 import { crc32cByTables as crc32c } from "../../../storage/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { TestIssuer } from "../../helpers/users/mod.ts";
@@ -46,6 +45,7 @@ import {
   restoreFirstDirectory,
   startMirrorSource,
 } from "./site.ts";
+import { damageOf } from "../../../server/features/salvage/mod.ts";
 
 /**
  * The contents of a feature. `always` and `last` apply to every start, before and after the others.

@@ -1,6 +1,7 @@
 /**
  * Records what a node sees of four default clients, each with six behaviors. It takes seven
- * minutes, and writes the input of `server/reports/group_verdict_test.ts`. Run `install.sh` first.
+ * minutes, and writes the input of `server/features/lag/group_verdict_test.ts`. Run `install.sh`
+ * first.
  *
  * A consumer's arguments are the address, the name of its topic and group, and the behavior. It
  * takes 200 ms for a message.

@@ -4,5 +4,4 @@
  * @module
  */
 
-export * from "./memory_broker.ts";
 export * from "./test_client.ts";

@@ -7,8 +7,7 @@
 import { Shares } from "../../../server/quotas/mod.ts";
 import type { Clock } from "../../../world/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
-import { MemoryBudget, MemoryPool } from "../../../server/common/mod.ts";
-import { SharedReports } from "../../../server/reports/mod.ts";
+import { MemoryBudget, MemoryPool, SharedReports } from "../../../server/common/mod.ts";
 import type { Access } from "../../../server/auth/mod.ts";
 import {
   BufferBudget,

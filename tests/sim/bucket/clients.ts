@@ -28,6 +28,7 @@ import type { SeededRandom } from "../world/mod.ts";
 import { type BucketHistory, type Content, type Sent, textOf } from "./history.ts";
 import type { Site } from "./site.ts";
 import { committedOffset } from "../clients/committed_offset.ts";
+import { transactionCallsOf } from "../clients/open_transaction.ts";
 
 /** The names of the partitions in the table above, and of the queue. */
 export const ORDERS = "orders";
@@ -240,7 +241,7 @@ export class Clients {
     const site = this.#site;
     const { name, source } = job;
     const call = <T>(ask: (calls: ClusterBroker["transactionAdmin"]) => Promise<T>) =>
-      site.call(random, ({ transactionAdmin }) => ask(transactionAdmin));
+      site.call(random, (broker) => ask(transactionCallsOf(broker)));
     const producer = this.#producerOf.get(name) ??
       await call((calls) => calls.init(name, { timeoutMs: 10_000 }));
     this.#become(producer);

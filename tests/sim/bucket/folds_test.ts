@@ -31,7 +31,7 @@ import { openTransaction } from "../clients/open_transaction.ts";
 import { setUp } from "../queues/directed.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";
-import { damageOf } from "../../../server/reports/mod.ts";
+import { damageOf } from "../../../server/features/salvage/mod.ts";
 
 const EVERY_MS = 200;
 const SWEEPS = { cycleMsMax: 400, sweepEveryMs: 500 };

@@ -37,7 +37,7 @@ import type { Shape } from "../shape.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { NON_MEMBER } from "../../../server/features/groups/mod.ts";
 import { committedOffset } from "../clients/committed_offset.ts";
-import { damageOf } from "../../../server/reports/mod.ts";
+import { damageOf } from "../../../server/features/salvage/mod.ts";
 
 const EVERY_MS = 200;
 const DAY_MS = 86_400_000;

@@ -8,11 +8,7 @@ import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { DecompressionBudget, messagesOf } from "../../../server/records/mod.ts";
 import { isOffloaded, type SegmentInfo } from "../../../server/metadata/mod.ts";
-import {
-  jobProblems,
-  tieredStorageLines,
-  tieredStorageProblems,
-} from "../../../server/reports/mod.ts";
+import { jobProblems, tieredStorageProblems } from "../../../server/reports/mod.ts";
 import { MergedReader } from "../../../server/features/search/merged_reader.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { keyedBatch, producedBatch } from "../../helpers/records/mod.ts";
@@ -24,6 +20,7 @@ import { setUp as setUpQueues } from "../queues/directed.ts";
 import { bloat, LONG_HOLDER, readAll } from "../queues/storage.ts";
 import { SeededRandom } from "../world/mod.ts";
 import { MessageWriter } from "../../../server/protocols/http/common/message_writer.ts";
+import { tieredStorageLines } from "../../../server/features/backup/mod.ts";
 
 const LOCAL = "local.retention.bytes=0";
 const HOSTS = ["n1", "n2", "n3"];
@@ -295,7 +292,7 @@ Deno.test("One Fetch or HTTP read loads the offloaded data of many partitions co
     const startMs = clock.nowMs();
     const scheduler = clock.scheduler;
     const reader = new MergedReader({
- newWriter: () => new MessageWriter(),
+      newWriter: () => new MessageWriter(),
       broker,
       scheduler,
       decompression: new DecompressionBudget(clock),

@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { Broker, ClusterBroker } from "../../../server/broker/mod.ts";
+import type { Broker } from "../../../server/broker/mod.ts";
 import type { Producer } from "../../../server/features/transactions/mod.ts";
 import {
   batchesIn,
@@ -35,6 +35,7 @@ import {
 } from "./compaction_history.ts";
 import type { Transcript } from "../transcript.ts";
 import type { SeededRandom, SimClock, SimDrive, SimNetwork } from "../world/mod.ts";
+import { transactionCallsOf } from "../clients/open_transaction.ts";
 
 /** The compacted topic. */
 export const TABLE_TOPIC = "table";
@@ -271,7 +272,7 @@ export class CompactionLoad {
     // A late duplicate must not fence the producer, so each attempt uses a different id.
     let producer: Producer = await this.#insist(
       random,
-      (broker) => (broker as ClusterBroker).transactionAdmin.init(`w3-${++ids}`, start),
+      (broker) => transactionCallsOf(broker).init(`w3-${++ids}`, start),
     );
     while (!this.#isStopped) {
       const isCommit = random.chance(0.5);
@@ -296,7 +297,7 @@ export class CompactionLoad {
       const ending = producer;
       producer = await this.#insist(
         random,
-        (broker) => (broker as ClusterBroker).transactionAdmin.end(ending, { isCommit }),
+        (broker) => transactionCallsOf(broker).end(ending, { isCommit }),
       );
     }
   }

@@ -218,7 +218,7 @@ Deno.test("HTTP skips a large gap in a few reads, in both directions", async () 
     let reads = 0;
     const offsets = await administer(async (broker) => {
       const reader = new MergedReader({
- newWriter: () => new MessageWriter(),
+        newWriter: () => new MessageWriter(),
         broker: {
           fetch: (...args) => (reads++, broker.fetch(...args)),
           listOffsets: (...args) => broker.listOffsets(...args),

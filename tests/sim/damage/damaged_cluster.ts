@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { painterFor } from "../../../cli/common/mod.ts";
 import { runDump } from "../../../cli/inspect/dump.ts";
-import { damageOf, problemLine, problemsOf } from "../../../server/reports/mod.ts";
+import { problemsOf } from "../../../server/reports/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { STEP_MS_MAX } from "../directed_cluster.ts";
 import { DiskCorruption } from "./disk_corruption.ts";
@@ -17,6 +17,8 @@ import { SeededRandom } from "../world/mod.ts";
 import { digestOf } from "../../../server/replication/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
 import type { Broker } from "../../../server/broker/mod.ts";
+import { problemLine } from "../../../server/common/mod.ts";
+import { damageOf } from "../../../server/features/salvage/mod.ts";
 
 /** Time in which a small segment is sealed and examined, or rewritten, in milliseconds. */
 const SETTLE_MS = 10_000;

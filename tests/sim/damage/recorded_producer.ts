@@ -4,9 +4,9 @@
  * @module
  */
 
-import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { keyedBatch } from "../../helpers/records/mod.ts";
 import { type DamagedCluster, valueOf } from "./damaged_cluster.ts";
+import { transactionCallsOf } from "../clients/open_transaction.ts";
 
 /** An acknowledged message. */
 export interface Written {
@@ -25,7 +25,7 @@ export async function producerOf(
   },
 ): Promise<{ send(): Promise<void>; end(isCommit: boolean): Promise<void> }> {
   let producer = await call((broker) =>
-    (broker as ClusterBroker).transactionAdmin.init(id, { timeoutMs: 900_000 })
+    transactionCallsOf(broker).init(id, { timeoutMs: 900_000 })
   );
   let sequence = 0;
   const open: Written[] = [];
@@ -57,9 +57,7 @@ export async function producerOf(
       const decision = { isCommit, isOldProtocol, isAwaited: true };
       producer = {
         ...producer,
-        ...await call((broker) =>
-          (broker as ClusterBroker).transactionAdmin.end(producer, decision)
-        ),
+        ...await call((broker) => transactionCallsOf(broker).end(producer, decision)),
       };
       if (!isOldProtocol) sequence = 0;
       for (const message of open.splice(0)) message.isCommitted = isCommit;

@@ -33,7 +33,7 @@ function commit(cluster: DamagedCluster, { groupId, offset }: { groupId: string;
   const { name, topicEpoch } = cluster.partition();
   const commits = [{ groupId, offset, partition: { name, topicEpoch }, commitMetadata: null }];
   const { leader, number } = openOf(cluster);
-  return brokerOf(cluster.machines[leader - 1]!).groups.commitAsNonMember(
+  return brokerOf(cluster.machines[leader - 1]!).groups.committer.commitAsNonMember(
     number,
     groupId,
     commits,

@@ -116,7 +116,7 @@ Deno.test("A late commit for a deleted topic does not overwrite the offset in a 
     commitMetadata: null,
   };
   const { groups } = machines.find(cluster.isLeader)!.node!.broker as ClusterBroker;
-  await clock.settle(groups.commitAsNonMember(null, "billing", [late], ""));
+  await clock.settle(groups.committer.commitAsNonMember(null, "billing", [late], ""));
   assert.equal(await kafka.committed("billing", "t"), 50);
   await compact();
   assert.equal(await (await connectKafka(cluster.bystander().host)).committed("billing", "t"), 50);
@@ -134,7 +134,7 @@ Deno.test("An isolated coordinator appends nothing after its successor's commit"
   const { groups } = old.node!.broker as ClusterBroker;
   const partition = old.node!.inspect().metadata.partitions.get("t")!;
   const move = { partition, groupId: "billing", offset: 7, commitMetadata: null };
-  const late = groups.commitAsNonMember(null, "billing", [move], "").catch(() => {});
+  const late = groups.committer.commitAsNonMember(null, "billing", [move], "").catch(() => {});
   await clock.runFor(2000);
   await commit(other, "billing", 50);
   network.healAll();

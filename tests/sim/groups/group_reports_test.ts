@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import type { ResetTarget } from "../../../server/common/report_types.ts";
 import { INTERNAL_OFFSETS_TOPIC } from "../../../server/features/groups/offsets/mod.ts";
-import { lagCausesOf, trendsOf } from "../../../server/reports/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
+import { trendsOf } from "../../../server/common/mod.ts";
+import { lagCausesOf } from "../../../server/features/lag/mod.ts";
 
 /** An assignment of partition 1 of `t`, in the consumer protocol's encoding. */
 const ASSIGNMENT = Uint8Array.of(

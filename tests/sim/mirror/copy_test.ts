@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../../server/metadata/mod.ts";
 import { SOURCE_APIS } from "../../../server/protocols/kafka/client/source_apis.ts";
-import { mirrorProblems } from "../../../server/reports/mirror_problems.ts";
+import { mirrorProblems } from "../../../server/features/mirror/problems.ts";
 import { openTransaction } from "../clients/open_transaction.ts";
 import { batchOf, ClusterPair, commit, committed, MIRROR, readAll } from "./cluster_pair.ts";
 

@@ -10,7 +10,7 @@ import assert from "node:assert/strict";
 import type { Broker } from "../../../server/broker/mod.ts";
 import { messagesOf } from "../../../server/records/mod.ts";
 import { totalSegmentsOf } from "../../../server/metadata/mod.ts";
-import { problemLine, problemsOf } from "../../../server/reports/mod.ts";
+import { problemsOf } from "../../../server/reports/mod.ts";
 import {
   Backup,
   planInPlace,
@@ -24,6 +24,7 @@ import { keyedBatch } from "../../helpers/records/mod.ts";
 import { AGED_NODES, type AgedCluster } from "./aged_cluster.ts";
 import type { Machine } from "../machine.ts";
 import { SeededRandom } from "../world/mod.ts";
+import { problemLine } from "../../../server/common/mod.ts";
 
 const MIB = 2 ** 20;
 /** Timeout of one wait, and the retry interval, in simulated milliseconds. */

@@ -6,17 +6,18 @@
  */
 
 import assert from "node:assert/strict";
-import type { Authorizer } from "../../../server/auth/authorizer.ts";
-import { visibleStatus } from "../../../server/auth/visible_reports.ts";
-import { NO_QUOTA } from "../../../server/common/mod.ts";
+import type { Acls } from "../../../server/calls/mod.ts";
+import { visibleStatus } from "../../../server/reports/visible_reports.ts";
+import { NO_QUOTA, problemLine } from "../../../server/common/mod.ts";
 import { isOffloaded, totalSegmentsOf } from "../../../server/metadata/mod.ts";
-import { problemLine, problemsOf, tieredStorageLines } from "../../../server/reports/mod.ts";
-import { backupProblems } from "../../../server/reports/backup_problems.ts";
+import { problemsOf } from "../../../server/reports/mod.ts";
+import { backupProblems } from "../../../server/features/backup/problems.ts";
 import { fake } from "../../helpers/fake.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
 import { setUp as setUpQueues } from "../queues/directed.ts";
 import type { Shape } from "../shape.ts";
+import { tieredStorageLines } from "../../../server/features/backup/mod.ts";
 
 const CYCLE_MS = 1000;
 const BUCKET = { everyMs: CYCLE_MS, keepMs: 3_600_000 };
@@ -183,7 +184,7 @@ Deno.test("check notes the ACLs of anonymous and old passwords, until they are r
     await check(),
     /^note .* ACLs of anonymous: read topic t\b.*\nnote .* password alice --discard-old$/,
   );
-  const limited = fake<Authorizer>({
+  const limited = fake<Acls>({
     canDescribeTopic: () => false,
     canDescribeGroup: () => false,
   });

@@ -166,10 +166,10 @@ export const PLANTED_BUCKET_BUGS: Readonly<Record<string, PlantedBug>> = {
     "rule 12: a conflict survives a restart",
     "a clone that starts first",
     {
-      file: "server/metadata/state.ts",
-      from: "    this.nodes.set(node.id, node);",
+      file: "server/metadata/node_commands.ts",
+      from: "  state.nodes.set(node.id, node);",
       to:
-        "    this.nodes.set(node.id, node);\n    this.backup = { ...this.backup, conflict: null };",
+        "  state.nodes.set(node.id, node);\n  state.backup = { ...state.backup, conflict: null };",
     },
   ),
   otherClusterGoesOn: restorableBug(

@@ -287,7 +287,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a node that restarts does not append to an open segment that it led before",
     edits: [
       {
-        file: "server/metadata/state.ts",
+        file: "server/metadata/node_commands.ts",
         from: "if (open.leader !== node.id || open.replicas.length > 1) continue;",
         to: "if (open.leader !== node.id) continue;",
       },
@@ -303,9 +303,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   sealedTwice: {
     rule: "SealSegment applies only to a segment in the expected state",
     edits: [{
-      file: "server/metadata/state.ts",
-      from: "    if (segment.count === null) return segment;\n",
-      to: "    if (segment !== null) return segment;\n",
+      file: "server/metadata/segment_commands.ts",
+      from: "  if (segment.count === null) return segment;\n",
+      to: "  if (segment !== null) return segment;\n",
     }],
     scenario: "ambushes",
     outside: "byHand",
@@ -380,9 +380,9 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   wipedDiskAccepted: {
     rule: "a node id that returns with a different incarnation is rejected",
     edits: [{
-      file: "server/metadata/state.ts",
-      from: "    if (registered && registered.incarnation !== node.incarnation) {",
-      to: "    if (registered && node.incarnation === node.raftHost) {",
+      file: "server/metadata/node_commands.ts",
+      from: "  if (registered && registered.incarnation !== node.incarnation) {",
+      to: "  if (registered && node.incarnation === node.raftHost) {",
     }, {
       file: "server/cluster/membership/join.ts",
       from: "  if (registered && registered.incarnation !== node.incarnation) {",
@@ -448,16 +448,16 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   trimUndone: {
     rule: "trimmed messages never reappear",
     edits: [{
-      file: "server/metadata/state.ts",
-      from: "    partition.segments.splice(0, deletedCount);\n",
-      to: "    const gone = partition.segments.splice(0, deletedCount);\n" +
-        "    Object.assign(partition, { gone });\n",
+      file: "server/metadata/segment_commands.ts",
+      from: "  partition.segments.splice(0, deletedCount);\n",
+      to: "  const gone = partition.segments.splice(0, deletedCount);\n" +
+        "  Object.assign(partition, { gone });\n",
     }, {
-      file: "server/metadata/state.ts",
-      from: "    partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));\n",
-      to: "    partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));\n" +
-        "    partition.segments.unshift(...(partition as { gone?: SegmentInfo[] }).gone ?? []);\n" +
-        "    Object.assign(partition, { gone: [] });\n",
+      file: "server/metadata/segment_commands.ts",
+      from: "  partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));\n",
+      to: "  partition.cursor = Math.max(command.cursor, logStartOffsetOf(partition));\n" +
+        "  partition.segments.unshift(...(partition as { gone?: SegmentInfo[] }).gone ?? []);\n" +
+        "  Object.assign(partition, { gone: [] });\n",
     }],
     scenario: "trims",
   },
@@ -511,7 +511,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   reusedPartition: {
     rule: "the partitions of a recreated topic never reuse segment numbers",
     edits: [{
-      file: "server/metadata/state.ts",
+      file: "server/metadata/topic_commands.ts",
       from: "last = Math.max(last, openSegmentOf(partition).number);",
       to: "last ||= openSegmentOf(partition).number;",
     }],

@@ -139,7 +139,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   hangUpCostsAttempt: tested("Q19: a response that is not sent costs no attempt", {
     name: "disconnects before",
     of: ATTEMPTS_TEST,
-    file: "server/features/queues/queues.ts",
+    file: "server/features/queues/worker_calls.ts",
     from: " && !request.signals.some(isAborted)) return acquired;",
     to: ") return acquired;",
   }),
@@ -194,8 +194,8 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   queueOutlivesTopic: tested("Q5: a queue belongs to a topic epoch, not to a topic name", {
     name: "deleted with its topic",
-    file: "server/metadata/state.ts",
-    from: "if (this.queues.deleteAllOf(topic.name, this))",
+    file: "server/metadata/topic_commands.ts",
+    from: "if (state.queues.deleteAllOf(topic.name, state))",
     to: "if (false)",
   }),
   listInLaterRecord: bug("Q7: one record moves a message from the runs to a delay list", {
@@ -224,7 +224,7 @@ export const PLANTED_QUEUE_BUGS: Readonly<Record<string, PlantedBug>> = {
   listsSegmentDropped: tested("Q13: an empty segment is retained while its delay list is in use", {
     name: "without messages is retained",
     of: LISTS_TEST,
-    file: "server/metadata/state.ts",
+    file: "server/metadata/segment_commands.ts",
     from: "indexFrom(partition, listsFrom ?? segment) - 1",
     to: "indexFrom(partition, segment) - 1",
   }),

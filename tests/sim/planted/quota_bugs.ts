@@ -37,7 +37,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     SIMULATION,
     "its commits exceed",
   ], {
-    file: "server/auth/call_costs.ts",
+    file: "server/calls/costs.ts",
     from: "{ ...COORDINATOR_START, expectedBytes",
     to: "{ ...START, expectedBytes",
   }),
@@ -45,7 +45,7 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     "L3: a throttled member completes a large commit",
     [SIMULATION, "uses minutes"],
     {
-      file: "server/auth/call_costs.ts",
+      file: "server/calls/costs.ts",
       from: "isNeverRejected: true",
       to: "isNeverRejected: false",
     },
@@ -54,9 +54,9 @@ export const PLANTED_QUOTA_BUGS: Readonly<Record<string, PlantedBug>> = {
     SIMULATION,
     "throttled share session",
   ], {
-    file: "server/auth/call_costs.ts",
-    from: 'free("giveBack", "releaseAll")',
-    to: 'free("giveBack")',
+    file: "server/features/queues/call_table.ts",
+    from: "releaseAll: {\n    cost: FREE,",
+    to: "releaseAll: {",
   }),
   acknowledgementDelayed: bug("L3: a throttled HTTP worker keeps its lease", [
     SIMULATION,

@@ -19,9 +19,9 @@ export const PLANTED_SECRET_BUGS: Readonly<Record<string, PlantedBug>> = {
     ROTATION_TEST,
     "tokens of a removed node",
   ], {
-    file: "server/metadata/state.ts",
-    from: "{ ...this.secret, isDue: true }",
-    to: "{ ...this.secret }",
+    file: "server/metadata/node_commands.ts",
+    from: "{ ...state.secret, isDue: true }",
+    to: "{ ...state.secret }",
   }),
   retiredSecretAdmits: bug("a retired secret only authenticates a rejection", [
     ROTATION_TEST,

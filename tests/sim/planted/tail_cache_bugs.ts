@@ -32,7 +32,7 @@ export const PLANTED_TAIL_CACHE_BUGS: Readonly<Record<string, PlantedBug>> = {
     to: "=== Infinity) return false",
   }),
   truncatedTailCached: tested("W3: truncated frames leave the cache", "no truncated", {
-    file: STORE,
+    file: "storage/log_cutter.ts",
     from: "log.truncateAt(point);\n    this.#deps.tails.drop(log);",
     to: "log.truncateAt(point);",
   }),

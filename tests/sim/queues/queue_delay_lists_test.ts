@@ -14,7 +14,7 @@ import { DiskCorruption } from "../damage/disk_corruption.ts";
 import { QUEUE, setUp } from "./directed.ts";
 import { readAll } from "./storage.ts";
 import { SeededRandom } from "../world/mod.ts";
-import { damageOf } from "../../../server/reports/mod.ts";
+import { damageOf } from "../../../server/features/salvage/mod.ts";
 
 const LATER_MS = 40_000;
 

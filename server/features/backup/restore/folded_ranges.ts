@@ -1,7 +1,7 @@
 /**
  * Handles the folded ranges of a restore plan. A *folded range* is a run of offloaded segments that
- * share one metadata entry and are listed in a manifest (`metadata/folds.ts`). The ranges can
- * contain millions of segments, so only a few manifests are in memory at a time.
+ * share one metadata entry and are listed in a manifest (`metadata/backup/folds.ts`). The ranges
+ * can contain millions of segments, so only a few manifests are in memory at a time.
  *
  * @module
  */

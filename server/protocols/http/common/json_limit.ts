@@ -42,4 +42,3 @@ export async function rejectionOfJson(request: HonoRequest): Promise<HttpError |
   const detail = `the body exceeds ${valuesMax} JSON values: split it into several requests`;
   return new HttpError(413, "tooLarge", detail);
 }
-

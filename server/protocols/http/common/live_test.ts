@@ -1,13 +1,16 @@
 import assert from "node:assert/strict";
 import { fake } from "../../../../tests/helpers/fake.ts";
 import { SimClock } from "../../../../tests/sim/world/mod.ts";
-import { MemoryBroker } from "../../../../tests/helpers/kafka/mod.ts";
 import { sleep } from "../../../../world/mod.ts";
 import { liveEvents } from "./live.ts";
 import type { ReadMessage } from "../../../features/search/merged_reader.ts";
+import { TestBrokers } from "../../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 Deno.test("liveEvents() retains only the pending event for a client that stops reading", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   await broker.createTopic("logs", { partitions: 1, settings: {} });
   const topic = (await broker.describeTopic("logs"))!;
   const clock = new SimClock();
@@ -44,7 +47,7 @@ Deno.test("liveEvents() retains only the pending event for a client that stops r
 });
 
 Deno.test("liveEvents() flushes periodically on a topic whose end it never reaches", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const topic = await broker.createTopic("logs", { partitions: 1, settings: {} });
   const clock = new SimClock();
   const reader = {

@@ -87,7 +87,6 @@ const LONG_BYTES = 64 * 1024;
 /** Maximum fraction of control characters in a large value that is sent as a string. */
 export const ESCAPED_FRACTION_MAX = 0.1;
 
-
 /** Collects large values and returns a placeholder for each (large_values.ts). */
 export interface LargeValueSink {
   add(bytes: Uint8Array): string;
@@ -196,4 +195,3 @@ export function controlCharsIn(bytes: Uint8Array): number {
   }
   return controls;
 }
-

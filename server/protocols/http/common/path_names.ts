@@ -3,8 +3,8 @@
  *
  * A proxy can read a percent-encoded slash or dot as part of the path, and forward the request to
  * another route. So each route with such a name also takes it in base64url, with
- * `encoding=base64url` in the query. `route()` adds that parameter by itself. `client/common/api_path.ts`
- * is the other side.
+ * `encoding=base64url` in the query. `route()` adds that parameter by itself.
+ * `client/common/api_path.ts` is the other side.
  *
  * @module
  */

@@ -6,12 +6,12 @@
 
 import { z } from "@hono/zod-openapi";
 import { UnavailableError } from "../../../common/mod.ts";
-import type { Content, Decoded, SchemaCodec, SchemaScope } from "../../../schemas/mod.ts";
+import type { Content, SchemaCodec, SchemaScope } from "../../../schemas/mod.ts";
 import type { Message } from "./message_json.ts";
 import { invalidRequest } from "./problems.ts";
 import type { RouteCall } from "./routes.ts";
 import { requireTopic } from "./topic_lookup.ts";
-import { type MessageDecoder } from "../../../features/search/mod.ts";
+import type { MessageDecoder } from "../../../features/search/mod.ts";
 
 const CHOICE = /^(?:(?<subject>.+)@)?(?<version>latest|[1-9]\d{0,8})(?:\/(?<messageName>[\w.]+))?$/;
 

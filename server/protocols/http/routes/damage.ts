@@ -6,8 +6,7 @@
 
 import { z } from "@hono/zod-openapi";
 import { RejectedError } from "../../../common/mod.ts";
-import type { ReportedDamage } from "../../../features/salvage/mod.ts";
-import { damageOf } from "../../../reports/mod.ts";
+import { damageOf, type ReportedDamage } from "../../../features/salvage/mod.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { count, only } from "../common/schemas.ts";
 

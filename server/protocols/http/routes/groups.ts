@@ -5,18 +5,8 @@
  */
 
 import { z } from "@hono/zod-openapi";
-import type { GroupReport, ResetTarget } from "../../../common/mod.ts";
+import { type GroupReport, type ResetTarget, trendsOf } from "../../../common/mod.ts";
 import { GroupError, REBALANCE_REASONS } from "../../../features/groups/mod.ts";
-import {
-  type InspectedGroup,
-  LAG_CAUSES,
-  lagCausesOf,
-  lagMsOf,
-  lagProblemOf,
-  type SampledGroup,
-  totalLagOf,
-  trendsOf,
-} from "../../../reports/mod.ts";
 import { timeText } from "../common/message_json.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { timeMsOf } from "../common/message_json.ts";
@@ -34,6 +24,15 @@ import {
   zonedTime,
 } from "../common/schemas.ts";
 import { conditionOf, IfMatch, Version } from "../common/versions.ts";
+import {
+  type InspectedGroup,
+  LAG_CAUSES,
+  lagCausesOf,
+  lagMsOf,
+  lagProblemOf,
+  type SampledGroup,
+  totalLagOf,
+} from "../../../features/lag/mod.ts";
 
 /** Time that the trends in a list cover, in milliseconds. */
 const LISTED_TREND_MS = 600_000;

@@ -12,7 +12,11 @@ import { appendDepsOf, appendLines } from "../common/appends.ts";
 import { liveEvents } from "../common/live.ts";
 import { MessageWriter, objectWithList } from "../common/message_writer.ts";
 import { MergedReader } from "../../../features/search/merged_reader.ts";
-import { filterOf, type FilterQuery, isCondition } from "../../../features/search/message_filter.ts";
+import {
+  filterOf,
+  type FilterQuery,
+  isCondition,
+} from "../../../features/search/message_filter.ts";
 import { bytesOf, Message, messageOf, timeMsOf } from "../common/message_json.ts";
 import {
   boundsOf,

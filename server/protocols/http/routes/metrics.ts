@@ -12,10 +12,10 @@ import {
   type MetricFormat,
   PROMETHEUS_FORMAT,
 } from "../../../metrics/mod.ts";
-import { SharedReports } from "../../../reports/mod.ts";
 import type { HttpDeps } from "../common/http_deps.ts";
 import { type App, type AppEnv, contentOf, newApp, PROBLEMS, queryOf } from "../common/routes.ts";
 import { UNSTABLE } from "../common/schemas.ts";
+import { SharedReports } from "../../../common/mod.ts";
 
 /** Metric values by name. A metric with labels is a list of samples. */
 export const MetricValues = z.record(

@@ -6,46 +6,31 @@
 
 import { z } from "@hono/zod-openapi";
 import {
-  backupLine,
   type ClusterOverview,
   type NodeStatus,
-  offsetHolders,
-  OLD_TRANSACTION_MS,
   problemsOf,
   RESTORED_NOTE,
   segmentStateOf,
   singleReplicaProblems,
-  tieredStorageLines,
-  transactionProblems,
-  verificationLines,
-  withRunbook,
 } from "../../../reports/mod.ts";
 import { HttpError, problemOf } from "../common/problems.ts";
 import { jsonOf, noContent, type Route, route, type RouteCall } from "../common/routes.ts";
-import type { NodeReport } from "../../../common/mod.ts";
+import { withRunbook } from "../../../common/mod.ts";
 import { count, integer, page, pageOf, PageQuery, time, UNSTABLE } from "../common/schemas.ts";
+import { backupLine, tieredStorageLines, verificationLines } from "../../../features/backup/mod.ts";
+import {
+  offsetHolders,
+  OLD_TRANSACTION_MS,
+  transactionProblems,
+} from "../../../features/transactions/mod.ts";
+import { NodeReport } from "../../../reports/node_report_schema.ts";
 
 /** Width to which node ids are zero-padded, because pagination compares strings. */
 const ID_DIGITS = 10;
 
 /** A node of the cluster. Fields that the node itself reports are null while it is unreachable. */
 export const Node = z.object({
-  id: count,
-  address: z.string().describe("Advertised address for clients"),
-  raftAddress: z.string().describe("Advertised address for other nodes"),
-  zone: z.string().nullable().describe("Rack or availability zone"),
-  machine: z.string().nullable().describe("The host that the node runs on"),
-  raftRole: z.enum(["leader", "voter", "learner", "none"]).describe(
-    "Role in the metadata Raft group",
-  ),
-  isLive: z.boolean(),
-  isDraining: z.boolean().describe("Whether the node is being removed"),
-  isDeclaredLost: z.boolean().describe("Whether an operator declared the node permanently lost"),
-  leaderCount: count.describe("Number of open segments that the node leads"),
-  replicaCount: count.describe("Number of segment replicas on the node"),
-  version: z.string().describe("The release that the node ran at its last start"),
-  build: z.string().describe("The commit of that release"),
-  maxMetadataVersion: count.describe("The newest metadata version that the release supports"),
+  ...NodeReport.shape,
   isDiskFull: z.boolean().nullable(),
   storageFailure: z.string().nullable().describe("The storage error, if storage has failed"),
   uptimeMs: count.nullable(),

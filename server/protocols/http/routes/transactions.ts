@@ -7,7 +7,7 @@
 import { createHash } from "node:crypto";
 import { z } from "@hono/zod-openapi";
 import { TooLargeError } from "../../../../storage/mod.ts";
-import { ChangedError, type Expecting, type TransactionsReport } from "../../../common/mod.ts";
+import { ChangedError, type Expecting } from "../../../common/mod.ts";
 import { BatchWriter } from "../../../records/mod.ts";
 import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
 import {
@@ -28,6 +28,8 @@ import { count, listOf, only, PARTITION_MAX, TopicName } from "../common/schemas
 import { conditionOf, IfMatch, Version } from "../common/versions.ts";
 import { CommittingMember, memberOf } from "./members.ts";
 import { mapMessages, MessageInput } from "../common/json_values.ts";
+import { ReportedTransaction } from "../../../features/transactions/report_schema.ts";
+import type { TransactionsReport } from "../../../features/transactions/mod.ts";
 
 /**
  * Maximum number of partitions per request. Their offsets are stored with the commit, in at most 64
@@ -72,26 +74,7 @@ export const CommittedTransaction = z.object({
 export type CommittedTransaction = z.infer<typeof CommittedTransaction>;
 
 /** A transaction that is open, committing or aborting. */
-export const Transaction = z.object({
-  transactionalId: z.string().nullable().describe("Null for a hanging transaction"),
-  producerId: z.string().describe("A number with up to 19 digits"),
-  version: Version,
-  owner: z.string().nullable().describe("The producer's user; empty if there is none"),
-  state: z.enum(["open", "committing", "aborting", "hanging"])
-    .describe("A `hanging` transaction is unknown to the coordinator, so it never times out"),
-  openMs: count,
-  timeoutMs: count.nullable(),
-  partitions: z.array(z.string()).describe("A sample of its open partitions, such as `orders/3`"),
-  groups: z.array(z.string()).describe("A sample of the groups whose offsets it commits"),
-  waiting: z.array(z.object({
-    partition: z.string(),
-    lastStableOffset: count.describe("`read_committed` consumers are blocked at this offset"),
-    messageCount: count.describe("Number of messages from that offset on, from all producers"),
-    groups: z.array(z.string()).nullable()
-      .describe("Groups that wait at the last stable offset; null if unknown"),
-    queues: z.array(z.string()).describe("Queues that can't deliver the messages"),
-  })).describe("Partitions in which it is the oldest open transaction"),
-}).openapi("Transaction");
+export const Transaction = ReportedTransaction.extend({ version: Version }).openapi("Transaction");
 export type Transaction = z.infer<typeof Transaction>;
 
 /** The oldest open transactions. */

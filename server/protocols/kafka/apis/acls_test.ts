@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
 import { memoryUsers } from "../../../../tests/helpers/users/mod.ts";
 import type { SentRequest } from "../client/mod.ts";
-import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestBrokers } from "../../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 /** Kafka's wire codes. */
 const ANY = 1;
@@ -10,8 +14,8 @@ const [MATCH, LITERAL, PREFIXED] = [2, 3, 4];
 const [ALL, READ, WRITE, ALTER, IDEMPOTENT_WRITE] = [2, 3, 4, 7, 12];
 const [DENY, ALLOW] = [2, 3];
 
-function clientWithUsers() {
-  const broker = new MemoryBroker();
+async function clientWithUsers() {
+  const broker = await NODES.start();
   const { state, users } = memoryUsers(() => broker);
   Object.assign(broker, { users });
   return { client: new TestClient(broker), state, users };
@@ -59,7 +63,7 @@ async function list(client: TestClient, filter: Partial<typeof EVERYTHING> | obj
 }
 
 Deno.test("CreateAcls creates ACLs, and DescribeAcls lists them", async () => {
-  const { client, users } = clientWithUsers();
+  const { client, users } = await clientWithUsers();
   const errors = await create(
     client,
     {},
@@ -103,7 +107,7 @@ Deno.test("CreateAcls creates ACLs, and DescribeAcls lists them", async () => {
 });
 
 Deno.test("CreateAcls rejects unsupported ACLs with a reason", async () => {
-  const { client, users } = clientWithUsers();
+  const { client, users } = await clientWithUsers();
   const errors = await create(
     client,
     { permissionType: DENY },
@@ -129,7 +133,7 @@ Deno.test("CreateAcls rejects unsupported ACLs with a reason", async () => {
 });
 
 Deno.test("DeleteAcls deletes only the ACLs that match a filter", async () => {
-  const { client } = clientWithUsers();
+  const { client } = await clientWithUsers();
   const bob = { principal: "User:bob" };
   await create(client, {}, { operation: ALL, ...bob }, { operation: WRITE }, bob);
   const filter = { ...EVERYTHING, principalFilter: "User:alice", operation: READ };
@@ -148,7 +152,7 @@ Deno.test("DeleteAcls deletes only the ACLs that match a filter", async () => {
 });
 
 Deno.test("Each operation is stored and deleted on its own", async () => {
-  const { client } = clientWithUsers();
+  const { client } = await clientWithUsers();
   const codes = Array.from({ length: 11 }, (_, i) => ALL + i);
   await create(client, ...codes.map((operation) => ({ operation })));
   for (const [i, operation] of codes.entries()) {

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { ReassignmentTarget } from "../../../broker/mod.ts";
+import { type ReassignmentTarget, unavailableBroker } from "../../../broker/mod.ts";
 import { type AclBinding, UnavailableError } from "../../../common/mod.ts";
 import { UserAcls } from "../../../auth/user_acls.ts";
 import type { ReceivedResponse } from "../client/mod.ts";
@@ -8,7 +8,11 @@ import { producedBatch } from "../../../../tests/helpers/records/mod.ts";
 import { CREATED_MAX } from "./metadata.ts";
 import { ERROR_CODES } from "../codec/mod.ts";
 import { type ApiName, APIS } from "../frames.ts";
-import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestBrokers } from "../../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 const NO_ID = "00000000-0000-0000-0000-000000000000";
 const TOPIC = 2;
@@ -22,10 +26,11 @@ function nameOf(code: number): string {
 }
 
 Deno.test("Every advertised API responds in each of its versions", async () => {
+  const broker = await NODES.start();
   for (const api of Object.keys(APIS) as ApiName[]) {
     const [first, last] = APIS[api].versions;
     for (let version = first; version <= last; version++) {
-      const client = new TestClient(new MemoryBroker()); // a failed login closes the connection
+      const client = new TestClient(broker); // a failed login closes the connection
       const body = api === "Produce" ? { acks: 1 } : {}; // acks=0 has no response
       assert.ok(await client.ask(api, version, body), `${api} ${version}`);
     }
@@ -33,7 +38,7 @@ Deno.test("Every advertised API responds in each of its versions", async () => {
 });
 
 Deno.test("Metadata auto-creates topics only if the client allows it", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const ask = async (name: string, allowAutoTopicCreation: boolean) => {
     const topics = [{ name, topicId: NO_ID }];
     const response = await client.ask("Metadata", 12, { topics, allowAutoTopicCreation });
@@ -58,7 +63,7 @@ Deno.test("Metadata auto-creates topics only if the client allows it", async () 
 });
 
 Deno.test("DeleteTopics finds a topic by id only if the name is null, as Kafka does", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   await client.ask("CreateTopics", 7, { topics: ["a", "b", "c"].map((name) => newTopic(name)) });
   const { topics: described } = await client.ask("Metadata", 12, { topics: null });
   const ids = described.map(({ topicId }) => topicId);
@@ -78,7 +83,7 @@ Deno.test("DeleteTopics finds a topic by id only if the name is null, as Kafka d
 });
 
 Deno.test("DeleteTopics resolves a name against current metadata, not the node's stale copy", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const ids: unknown[] = [];
   const client = new TestClient(Object.assign(broker, {
     deleteTopic: (_name: string, expecting?: { expected?: readonly string[] | undefined }) => {
@@ -97,7 +102,8 @@ Deno.test("DeleteTopics resolves a name against current metadata, not the node's
 });
 
 Deno.test("Metadata marks the offsets topic as internal, and clients cannot create it", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
+  broker.describeOffsetsTopic = () => null;
   const client = new TestClient(broker);
   const kept = await broker.createTopic("kept", { partitions: 1, settings: {} });
   const name = "__consumer_offsets";
@@ -114,7 +120,7 @@ Deno.test("Metadata marks the offsets topic as internal, and clients cannot crea
 });
 
 Deno.test("CreateTopics rejects each invalid topic with its own error", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const { topics } = await client.ask("CreateTopics", 7, {
     topics: [
       newTopic("good"),
@@ -140,7 +146,7 @@ Deno.test("CreateTopics rejects each invalid topic with its own error", async ()
 });
 
 Deno.test("DescribeConfigs reports which settings are topic-level overrides", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const configs = [{ name: "retention.ms", value: "5000" }];
   await client.ask("CreateTopics", 7, { topics: [newTopic("t", { configs })] });
   const { results } = await client.ask("DescribeConfigs", 4, {
@@ -170,7 +176,7 @@ Deno.test("DescribeConfigs reports which settings are topic-level overrides", as
 });
 
 Deno.test("A resource that a request lists many times is described once", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
   await broker.createTopic("t", { partitions: 1000, settings: {} });
   const many = <T>(itemOf: (i: number) => T) => Array.from({ length: 1000 }, (_, i) => itemOf(i));
@@ -201,7 +207,7 @@ Deno.test("A resource that a request lists many times is described once", async 
 
 Deno.test("AlterPartitionReassignments handles a duplicated topic once", async () => {
   const calls: number[][] = [];
-  const broker = Object.assign(new MemoryBroker(), {
+  const broker = Object.assign(await NODES.start(), {
     reassign: (_name: string, { assignments }: ReassignmentTarget) => {
       calls.push(assignments!.map(({ index }) => index));
       return Promise.resolve();
@@ -224,7 +230,8 @@ Deno.test("AlterPartitionReassignments handles a duplicated topic once", async (
 });
 
 Deno.test("DescribeLogDirs lists the requested partitions", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
+  broker.storedBytes = () => new Map([["a", 7], ["b", 7]]);
   const client = new TestClient(broker);
   await client.ask("CreateTopics", 7, { topics: [newTopic("a"), newTopic("b")] });
   const ask = async (topics: { topic: string; partitions: number[] }[] | null) => {
@@ -238,7 +245,7 @@ Deno.test("DescribeLogDirs lists the requested partitions", async () => {
 });
 
 Deno.test("No request can access an internal topic, or a partition through an alias", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
   await broker.createTopic("$own", { partitions: 1, settings: {} });
   await broker.createTopic("t", { partitions: 2, settings: {} });
@@ -282,7 +289,7 @@ Deno.test("No request can access an internal topic, or a partition through an al
 });
 
 Deno.test("JoinGroup sends the instance ids of static members to the leader", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const member = { memberId: "m", metadata: Uint8Array.of(7) };
   broker.groups.join = () =>
     Promise.resolve({
@@ -299,7 +306,7 @@ Deno.test("JoinGroup sends the instance ids of static members to the leader", as
 });
 
 Deno.test("OffsetCommit yields to the event loop between many partitions", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
   let turns = 0;
   const commits: { count: number; turn: number }[] = [];
@@ -327,7 +334,7 @@ Deno.test("OffsetCommit yields to the event loop between many partitions", async
 });
 
 Deno.test("OffsetCommit skips the remaining partitions after a commit fails", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const commits: number[] = [];
   broker.groups.commit = (_group, _member, offsets) => {
     commits.push(offsets.length);
@@ -347,7 +354,7 @@ Deno.test("OffsetCommit skips the remaining partitions after a commit fails", as
 });
 
 Deno.test("OffsetFetch returns a retriable error while offsets are unavailable", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
   broker.groups.fetchOffsets = () => Promise.reject(new UnavailableError("no leader"));
   const topics = [{ name: "t", partitionIndexes: [0] }];
@@ -368,7 +375,7 @@ Deno.test("OffsetFetch returns a retriable error while offsets are unavailable",
 });
 
 Deno.test("DescribeShareGroupOffsets reports a failed topic lookup as an error", async () => {
-  const broker = Object.assign(new MemoryBroker(), {
+  const broker = Object.assign(await NODES.start(), {
     queues: {
       explicitSettings: () => Promise.resolve({}),
       list: () => Promise.resolve([{ topic: "t" }]),
@@ -382,7 +389,7 @@ Deno.test("DescribeShareGroupOffsets reports a failed topic lookup as an error",
 });
 
 Deno.test("OffsetFetch handles a topic with very many partitions without blocking the event loop", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
   const names = Array.from({ length: 30_000 }, (_, index) => `t/${index + 1}`);
   const position = { offset: 7, commitMetadata: null };
@@ -394,8 +401,11 @@ Deno.test("OffsetFetch handles a topic with very many partitions without blockin
 });
 
 Deno.test("Fetch returns a leader epoch's records only to clients with that epoch", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
+  // A re-created topic has an earlier epoch.
+  await broker.register("t");
+  await broker.deleteTopic("t");
   await broker.createTopic("t", { partitions: 1, settings: {} });
   await client.ask("Produce", 9, {
     acks: -1,
@@ -403,7 +413,7 @@ Deno.test("Fetch returns a leader epoch's records only to clients with that epoc
     timeoutMs: 1000,
     topicData: [{ name: "t", partitionData: [{ index: 0, records: producedBatch() }] }],
   });
-  const { leaderEpoch } = await broker.offsetForLeaderEpoch("t");
+  const { leaderEpoch } = (await broker.describeTopic("t"))!.partitions[0]!;
   const fetch = async (currentLeaderEpoch: number) => {
     const place = { lastFetchedEpoch: -1, logStartOffset: -1, partitionMaxBytes: 1000 };
     const partition = { ...place, partition: 0, fetchOffset: 0, currentLeaderEpoch };
@@ -419,7 +429,7 @@ Deno.test("Fetch returns a leader epoch's records only to clients with that epoc
 });
 
 Deno.test("Fetch rejects an unknown session, and ignores the session id of a full fetch", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
   await broker.createTopic("t", { partitions: 1, settings: {} });
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }];
@@ -434,7 +444,8 @@ Deno.test("Fetch rejects an unknown session, and ignores the session id of a ful
 });
 
 Deno.test("Only FindCoordinator and ListGroups return COORDINATOR_NOT_AVAILABLE, so members rediscover the coordinator", async () => {
-  const broker = new MemoryBroker(); // its groups are unavailable
+  const broker = await NODES.start();
+  broker.groups = unavailableBroker("no majority").groups;
   broker.groups.coordinator = () => Promise.reject(new UnavailableError("no majority"));
   const client = new TestClient(broker);
   const found = await client.ask("FindCoordinator", 2, { key: "g", keyType: 0 });
@@ -451,7 +462,7 @@ Deno.test("Only FindCoordinator and ListGroups return COORDINATOR_NOT_AVAILABLE,
 });
 
 Deno.test("Metadata auto-creates a limited number of topics per request, and the remainder on retry", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const topics = Array.from({ length: CREATED_MAX + 1 }, (_, i) => ({ name: `t${i}` }));
   const missing = async () => {
     const response = await client.ask("Metadata", 4, { topics, allowAutoTopicCreation: true });
@@ -464,7 +475,7 @@ Deno.test("Metadata auto-creates a limited number of topics per request, and the
 });
 
 Deno.test("Responses include the authorized operations if requested", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   await broker.createTopic("t", { partitions: 1, settings: {} });
   const numbers = (bits: number) =>
     bits < 0 ? null : Array.from({ length: 16 }, (_, i) => i).filter((i) => bits >> i & 1).join();
@@ -506,7 +517,7 @@ Deno.test("Responses include the authorized operations if requested", async () =
 });
 
 Deno.test("DescribeTopicPartitions returns each partition once, for any page size", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const client = new TestClient(broker);
   await broker.createTopic("c", { partitions: 2, settings: {} });
   await broker.createTopic("a", { partitions: 3, settings: {} });
@@ -532,7 +543,7 @@ Deno.test("DescribeTopicPartitions returns each partition once, for any page siz
 });
 
 Deno.test("DeleteGroups deletes a group that is listed twice only once", async () => {
-  const client = new TestClient(new MemoryBroker());
+  const client = new TestClient(await NODES.start());
   const { results } = await client.ask("DeleteGroups", 2, { groupsNames: ["g", "h", "g"] });
   assert.deepEqual(results.map(({ groupId }) => groupId), ["g", "h"]);
 });

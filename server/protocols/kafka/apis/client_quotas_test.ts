@@ -1,12 +1,16 @@
 import assert from "node:assert/strict";
 import { NO_QUOTA } from "../../../common/mod.ts";
 import { memoryUsers } from "../../../../tests/helpers/users/mod.ts";
-import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestBrokers } from "../../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 const [BY_NAME, ANY] = [0, 2];
 
 Deno.test("AlterClientQuotas changes individual quotas of a user, and DescribeClientQuotas returns them", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const { users } = memoryUsers(() => broker);
   Object.assign(broker, { users });
   const quota = { ...NO_QUOTA, producerByteRate: 1000, connections: 7 };
@@ -49,7 +53,7 @@ Deno.test("AlterClientQuotas changes individual quotas of a user, and DescribeCl
 });
 
 Deno.test("AlterClientQuotas lists the users only once per request", async () => {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   const { users } = memoryUsers(() => broker);
   let lists = 0;
   const list = () => (lists++, users.list());

@@ -10,7 +10,10 @@ import { idleConnection, testBudgets } from "../../../../tests/helpers/protocols
 import type { RequestOf } from "../frames.ts";
 import type { Call } from "./api.ts";
 import { Fetch } from "./fetch.ts";
-import { MemoryBroker } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestBrokers } from "../../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 const BUFFER_BYTES = 1_400_000;
 const VALUE_BYTES = 200_000;
@@ -42,7 +45,7 @@ async function response(
     budgets,
     clock,
     deps: { crc32c: crc32cByTables },
-    broker: Object.assign(new MemoryBroker(), { fetch, emptyFetchFrom: () => null }),
+    broker: Object.assign(await NODES.start(), { fetch, emptyFetchFrom: () => null }),
     delayMs: () => 0,
     redirects: { rejectsFetch: () => false, maybeWithhold: () => {} },
     fetchSession: () => ({ resolve: () => null }),
@@ -119,7 +122,7 @@ Deno.test("Fetch yields between many partitions that it redirects to another rep
     fetchSession: () => ({ resolve: () => null }),
     onSent: () => {},
     budgets: { scheduler: { isTimeUp: true, nextAfter } },
-    broker: Object.assign(new MemoryBroker(), {
+    broker: Object.assign(await NODES.start(), {
       zoneFetch: () => zone,
       emptyFetchFrom: () => ({}),
     }),

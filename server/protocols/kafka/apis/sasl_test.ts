@@ -5,7 +5,11 @@ import { producedBatch } from "../../../../tests/helpers/records/mod.ts";
 import { ScramClient } from "../../../auth/mod.ts";
 import { memoryUsers } from "../../../../tests/helpers/users/mod.ts";
 import { ERROR_CODES } from "../codec/mod.ts";
-import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestBrokers } from "../../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 const USER = { user: "alice", password: "sesame", nonce: "abc" };
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -17,7 +21,7 @@ async function guarded(): Promise<() => TestClient> {
 }
 
 async function nodeWithUser() {
-  const broker = new MemoryBroker();
+  const broker = await NODES.start();
   await broker.createTopic("t", { partitions: 1, settings: {} });
   const { control, users } = memoryUsers(() => broker);
   await users.put(USER.user, { password: USER.password });

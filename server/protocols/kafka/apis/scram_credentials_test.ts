@@ -5,13 +5,17 @@ import { memoryUsers } from "../../../../tests/helpers/users/mod.ts";
 import type { Call } from "./api.ts";
 import { ERROR_CODES } from "../codec/mod.ts";
 import { AlterUserScramCredentials } from "./scram_credentials.ts";
-import { MemoryBroker, TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestClient } from "../../../../tests/helpers/kafka/mod.ts";
+import { TestBrokers } from "../../../../tests/helpers/test_broker.ts";
+
+const NODES = new TestBrokers();
+Deno.test.afterEach(() => NODES.stop());
 
 const [SHA_256, SHA_512] = [1, 2];
 const salt = new TextEncoder().encode("salt");
 
-function setup() {
-  const broker = new MemoryBroker();
+async function setup() {
+  const broker = await NODES.start();
   const { control, users } = memoryUsers(() => broker);
   Object.assign(broker, { users });
   return { client: new TestClient(broker), control };
@@ -24,7 +28,7 @@ function upsertion(name: string, mechanism: number, iterations = 4096) {
 }
 
 Deno.test("AlterUserScramCredentials creates a user that can authenticate", async () => {
-  const { client, control } = setup();
+  const { client, control } = await setup();
   const { results } = await client.ask("AlterUserScramCredentials", 0, {
     upsertions: [upsertion("alice", SHA_256), upsertion("alice", SHA_512, 8192)],
   });
@@ -57,7 +61,7 @@ Deno.test("AlterUserScramCredentials creates a user that can authenticate", asyn
 });
 
 Deno.test("AlterUserScramCredentials rejects unusable credentials with an error per user", async () => {
-  const { client } = setup();
+  const { client } = await setup();
   const { results } = await client.ask("AlterUserScramCredentials", 0, {
     deletions: [{ name: "nobody", mechanism: SHA_256 }],
     upsertions: [
@@ -87,7 +91,7 @@ Deno.test("AlterUserScramCredentials doesn't take quadratic time in the number o
       return `u${i}`;
     },
   }));
-  const call = fake<Call>({ broker: new MemoryBroker() });
+  const call = fake<Call>({ broker: await NODES.start() });
   const request = { deletions, upsertions: [] };
   const { results } = (await AlterUserScramCredentials.handle(request, call))!;
   assert.equal(results.length, deletions.length);
@@ -95,7 +99,7 @@ Deno.test("AlterUserScramCredentials doesn't take quadratic time in the number o
 });
 
 Deno.test("AlterUserScramCredentials changes only the named mechanism, and ends only its sessions", async () => {
-  const { client, control } = setup();
+  const { client, control } = await setup();
   const alter = (request: object) => client.ask("AlterUserScramCredentials", 0, request);
   await alter({ upsertions: [upsertion("alice", SHA_256)] });
   const access = control.open({ remote: "127.0.0.1:1" });

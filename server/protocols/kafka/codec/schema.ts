@@ -81,7 +81,7 @@ export interface ApiSchema {
    * Exempts the API from the byte-rate quota. Set it for requests that connect, maintain group
    * membership, renew leases or end transactions. If these were throttled, a member would be
    * removed from its group and its successor would reread the same data, or a transaction would
-   * time out. The data that these requests store is still throttled (auth/call_costs.ts).
+   * time out. The data that these requests store is still throttled (calls/costs.ts).
    */
   readonly isQuotaExempt?: true;
   /**

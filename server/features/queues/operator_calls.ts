@@ -1,0 +1,215 @@
+/**
+ * Resets, purges and inspects queues for operators, and redrives or discards their dead letters.
+ *
+ * @module
+ */
+
+import { type PartitionOffsets, requireExpected, sameIdentity } from "../../common/mod.ts";
+import { type QueueInfo, requireFormat } from "../../metadata/mod.ts";
+import {
+  type DeadLetterSearch,
+  listPendingDeadLetters,
+  partitionOfDeadLetter,
+  type PendingDeadLetters,
+  rangeOf,
+} from "./pending_dead_letters.ts";
+import type {
+  PendingMessage,
+  RedriveOptions,
+  RedriveOutcome,
+  RedriveResult,
+} from "./queue_messages.ts";
+import { hasOldLeader, type QueueReport } from "./queue_reports.ts";
+import { purgeQueue, type SeekOptions, seekQueue, sumOver } from "./queue_resets.ts";
+import { requireReports, type SeekChange } from "./queue_seek.ts";
+import { GROUP_SETTINGS } from "./queue_settings.ts";
+import { redriveQueue, requireSparing } from "./queue_redrive.ts";
+import { jobVersionOf } from "./job_decisions.ts";
+import type { JobRequest } from "./queue_types.ts";
+import { DECISIONS_FORMAT } from "./queue_record.ts";
+import type { QueueName, QueuePartition, QueuesDeps, Versioned } from "./queue_api.ts";
+import type { QueueCatalog } from "./queue_catalog.ts";
+import { Backoff, sleep } from "../../../world/mod.ts";
+
+/** Maximum wait of an operation for the reports of all partitions, in milliseconds. */
+const ROTATION_WAIT_MS = 1000;
+const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
+/** Maximum number of partitions in one listing of pending messages. */
+const LISTED_PARTITIONS_MAX = 4;
+
+/** The operators' part of the queue API. */
+export class OperatorCalls {
+  readonly #deps: QueuesDeps;
+  readonly #catalog: QueueCatalog;
+
+  constructor(deps: QueuesDeps, catalog: QueueCatalog) {
+    this.#deps = deps;
+    this.#catalog = catalog;
+  }
+
+  reset(target: QueuePartition, offset: number): Promise<number> {
+    return this.#catalog.change(target, this.#catalog.rpc.reset, [offset]);
+  }
+
+  async redriveMessages(
+    name: QueueName,
+    options: RedriveOptions = {},
+  ): Promise<RedriveResult & { before?: number }> {
+    const { discardsDeleted = false, mayAppend = true } = options;
+    const search = await this.#deadLetterSearchOf(name);
+    return await redriveQueue({
+      routes: this.#deps.routes,
+      search,
+      reports: async () => requireReports(await this.#fullReportOf(search.queue), null),
+      redrive: (partition, bounds) =>
+        this.#catalog.change({ ...name, partition }, this.#catalog.rpc.redriveMessages, [{
+          ...bounds,
+          discardsDeleted,
+          mayAppend,
+        }]),
+    }, options);
+  }
+
+  async acceptLoss(name: QueueName): Promise<number> {
+    requireFormat(this.#deps.metadata.state, {
+      name: "accepting a loss",
+      format: DECISIONS_FORMAT,
+    });
+    return await sumOver(
+      requireReports(await this.#reportOf(name), null).filter((each) => each.unacceptedLost),
+      ({ partition }) =>
+        this.#catalog.change({ ...name, partition }, this.#catalog.rpc.acceptLoss, []),
+    );
+  }
+
+  async discard(name: QueueName, offset: number | { before: number } | null): Promise<number> {
+    if (typeof offset !== "number") {
+      const { topic } = await this.#deadLetterSearchOf(name);
+      const reports = requireReports(await this.#reportOf(name), null)
+        .filter(({ deadLetters }) => deadLetters > 0);
+      const range = offset && await rangeOf(this.#deps.routes, topic);
+      if (range) requireSparing(reports, { ...offset, ...range });
+      return await sumOver(reports, (report) => {
+        const target = { ...name, partition: report.partition };
+        return offset === null || hasOldLeader(report)
+          ? this.#catalog.change(target, this.#catalog.rpc.discard, [null])
+          : this.#catalog.change(target, this.#catalog.rpc.discardBefore, [{
+            topic,
+            offset: offset.before,
+          }]);
+      });
+    }
+    const search = { ...await this.#deadLetterSearchOf(name), offset };
+    const partition = await partitionOfDeadLetter(this.#deps.routes, search);
+    if (partition === null) return 0;
+    return await this.#catalog.change({ ...name, partition }, this.#catalog.rpc.discard, [{
+      topic: search.topic,
+      offset,
+    }]);
+  }
+
+  async redriveSingle(
+    name: QueueName,
+    { deadLetterOffset, mayAppend = true }: { deadLetterOffset: number; mayAppend?: boolean },
+  ): Promise<RedriveOutcome> {
+    const search = { ...await this.#deadLetterSearchOf(name), offset: deadLetterOffset };
+    const partition = await partitionOfDeadLetter(this.#deps.routes, search);
+    if (partition === null) return "unknown";
+    const target = { ...name, partition };
+    const deadLetter = { topic: search.topic, offset: search.offset };
+    return await this.#catalog.change(target, this.#catalog.rpc.redriveSingle, [deadLetter, {
+      mayAppend,
+    }]);
+  }
+
+  async deadLetters(name: QueueName, { from }: { from: number }): Promise<PendingDeadLetters> {
+    const search = await this.#deadLetterSearchOf(name);
+    const report = await this.#reportOf(name);
+    requireReports(report, null);
+    const page = await listPendingDeadLetters(this.#deps.routes, { ...search, report, from });
+    const ranges = report.partitions.flatMap(({ deadLetterRanges }) => deadLetterRanges);
+    const earlier = new Set(ranges.map(({ topic }) => topic).filter((each) => each !== page.topic));
+    return { ...page, ...earlier.size > 0 && { earlierTopics: [...earlier] } };
+  }
+
+  async #deadLetterSearchOf(name: QueueName): Promise<DeadLetterSearch> {
+    const queue = await this.#catalog.mustFind(name);
+    const topic = this.#deps.leader.settingsOf(queue).valueOf(GROUP_SETTINGS.deadLetterTopic);
+    return { queue, topic, quotaOwner: name.owner ?? "" };
+  }
+
+  async purge(name: QueueName, shown?: PartitionOffsets): Promise<number> {
+    return await purgeQueue(
+      await this.#reportOf(name),
+      shown,
+      (partition, ...args) =>
+        this.#catalog.change({ ...name, partition }, this.#catalog.rpc.purge, args),
+    );
+  }
+
+  async seek(name: QueueName, options: SeekOptions): Promise<SeekChange[]> {
+    return await seekQueue(await this.#reportOf(name), options, {
+      routes: this.#deps.routes,
+      topic: name.topic,
+      purge: (partition, ...args) =>
+        this.#catalog.change({ ...name, partition }, this.#catalog.rpc.purge, args),
+      reset: (partition, ...args) =>
+        this.#catalog.change({ ...name, partition }, this.#catalog.rpc.reset, args),
+    });
+  }
+
+  async #reportOf(name: QueueName): Promise<QueueReport> {
+    return await this.#fullReportOf(await this.#catalog.mustFind(name));
+  }
+
+  /** A partition doesn't report while its segment rotates, so this waits briefly for it. */
+  async #fullReportOf(info: QueueInfo): Promise<QueueReport> {
+    const { clock } = this.#deps;
+    const deadlineMs = clock.nowMs() + ROTATION_WAIT_MS;
+    for (let failures = 1;; failures++) {
+      const report = (await this.#catalog.reportsOf([info]))[0]!;
+      if (report.unavailable === 0 || clock.nowMs() >= deadlineMs) return report;
+      await sleep(clock, BACKOFF.ceilingMs(failures));
+    }
+  }
+
+  async unfinished(
+    name: QueueName,
+    partition: number | null,
+  ): Promise<Versioned<PendingMessage>[]> {
+    const { id, partitions } = await this.#reportOf(name);
+    const targets = partitions
+      .filter((each) => each.partition === (partition ?? each.partition))
+      .filter(({ delayed, acquired, available }) => available + delayed + acquired > 0)
+      .slice(0, LISTED_PARTITIONS_MAX)
+      .map(({ partition }) =>
+        this.#catalog.change({ ...name, partition }, this.#catalog.rpc.unfinished, [])
+      );
+    return (await Promise.all(targets)).flat().map((job) => ({
+      ...job,
+      version: jobVersionOf(id, job),
+    }));
+  }
+
+  async decide(target: QueuePartition, offset: number, action: JobRequest): Promise<boolean> {
+    const { expected } = target;
+    const queue = { ...target, ...sameIdentity(target) };
+    await this.#catalog.mustFind(queue);
+    if (action === "cancel" || action === "run") {
+      requireFormat(this.#deps.metadata.state, {
+        name: `the action ${action}`,
+        format: DECISIONS_FORMAT,
+      });
+    }
+    // During a rolling upgrade, a leader of the last release checks no condition.
+    if (expected !== undefined && this.#deps.metadata.state.format < DECISIONS_FORMAT) {
+      const job = (await this.unfinished(queue, target.partition)).find((each) =>
+        each.offset === offset
+      );
+      requireExpected(target, "the job or its queue", () => job?.version ?? null);
+    }
+    return await this.#catalog.change(queue, this.#catalog.rpc.decide, [offset, action, {
+      expected,
+    }]);
+  }
+}
