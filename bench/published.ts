@@ -2,7 +2,7 @@
  * The published results. `deno task benchmarks compare --record` stores them in `results.json`, and
  * generates the README's chart and table, and the table of the performance page.
  * `deno task readme:speed` generates them again without measuring.
- * `deno task benchmarks compare-original --record` writes its own section of the performance page.
+ * `deno task benchmarks compare-original --record` writes its own sections of both pages.
  *
  * @module
  */
@@ -97,8 +97,14 @@ export function workloadsTable(results: readonly Recorded[]): string {
 function valuesTable(workloads: readonly Workload[]): string {
   const cell = ({ metric, servers }: Workload, id: string) => {
     const valueOf = (name: string) => rounded(spreadOf(servers[id]!, name).value);
-    if (metric.better === "higher") return `${valueOf(metric.name)}/s`;
-    return `${valueOf(VALUES.overallP50)} / ${valueOf(metric.name)} ms`;
+    const isRate = metric.better === "higher";
+    const text = isRate
+      ? `${valueOf(metric.name)}/s`
+      : `${valueOf(VALUES.overallP50)} / ${valueOf(metric.name)} ms`;
+    if (id === "walrus") return text;
+    const ours = spreadOf(servers.walrus!, metric.name).value;
+    const theirs = spreadOf(servers[id]!, metric.name).value;
+    return `${text} (${rounded(Number((isRate ? ours / theirs : theirs / ours).toPrecision(2)))}×)`;
   };
   return table([
     ["Workload", ...SERVERS.map(({ label }) => label)],
@@ -149,13 +155,19 @@ export function publish(measured: readonly Recorded[] = []): void {
   for (const [file, text] of publishedFiles(measured)) Deno.writeTextFileSync(file, text);
 }
 
-/** Writes a benchmark's tables to the performance page. */
+/** Writes a benchmark's tables to the performance page, and its `headline` to the README. */
 export function publishTables(
   benchmark: string,
-  { conditions, tables }: { tables: readonly string[]; conditions: string },
+  { conditions, headline, tables }: {
+    tables: readonly string[];
+    conditions: string;
+    headline?: string;
+  },
 ): void {
   const content = [...tables, listOf([`${conditions}.`])].join("\n\n");
   Deno.writeTextFileSync(...withSection(PAGE_FILE, { benchmark, content }));
+  if (headline === undefined) return;
+  Deno.writeTextFileSync(...withSection(README_FILE, { benchmark, content: headline }));
 }
 
 if (import.meta.main) publish();

@@ -50,6 +50,6 @@ Deno.test("The published p99 covers all messages, and has the range of the turns
 
 Deno.test("The README gives the values of all servers, and p50 beside p99", () => {
   const [, , , readme] = filesOf({ everyday: RESULTS, "fixed-rate": RESULTS });
-  assert.match(readme!, /Throughput.*\| 20\/s +\| 5\/s +\| 80\/s/);
-  assert.match(readme!, /p99.*\| 20 \/ 90 ms +\| 5 \/ 8.1 ms/);
+  assert.match(readme!, /Throughput.*\| 20\/s +\| 5\/s \(4×\) +\| 80\/s \(0.25×\)/);
+  assert.match(readme!, /p99.*\| 20 \/ 90 ms +\| 5 \/ 8.1 ms \(0.09×\)/);
 });

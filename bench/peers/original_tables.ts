@@ -7,7 +7,8 @@
  * library also runs with one writer, as in a plain loop, and with 4,000, as in a server.
  *
  * `--seconds` is a whole number. `--other` adds rows for the library of a commit or source
- * directory, and for our plain-files backend. `--record` writes the tables to the performance page,
+ * directory, and for our plain-files backend. `--record` writes the tables to the performance page
+ * and the README,
  * without those rows.
  *
  * @module
@@ -22,6 +23,7 @@ import { divide, rounded, summary } from "./comparison.ts";
 import type { LibraryTurn } from "./library_appends.ts";
 import { buildPeer, runPeer } from "./mod.ts";
 import { table } from "./report.ts";
+import { median } from "./wire/median.ts";
 import { findSource } from "./wire/tools.ts";
 
 const { values } = parseArgs({
@@ -110,6 +112,26 @@ function tableOf(engines: readonly Engine[], sync: Sync): string {
   ]);
 }
 
+/** Formats the README's table: the medians with ten writers, and our single writer. */
+function headlineOf(engines: readonly Engine[]): string {
+  const peers = engines.filter((engine) => !ours.includes(engine));
+  const rowOf = (sync: Sync, own: Engine) => [
+    `${TITLES[sync]}, ${own.writers === 1 ? "our 1 writer" : `${own.writers} writers`}`,
+    `${rounded(median(own.rates[sync]))}/s`,
+    ...peers.map(({ rates }) => {
+      const ratio = Number(median(divide(own.rates[sync], rates[sync])!).toPrecision(2));
+      return `${rounded(median(rates[sync]))}/s (${ratio}×)`;
+    }),
+  ];
+  const [one, ten] = ours;
+  return table([
+    ["Appends", "Walrus", ...peers.map(({ name }) => name)],
+    rowOf("none", ten!),
+    rowOf("none", one!),
+    rowOf("each", ten!),
+  ]);
+}
+
 await Deno.mkdir(values.dir, { recursive: true });
 const ours = LIBRARY_WRITERS.map(library("Walrus", { source: ROOT, disableUring: false }));
 const recorded = [
@@ -147,6 +169,7 @@ if (values.record) {
   );
   publishTables("compare-original", {
     tables: SYNCS.map((sync) => tableOf(recorded, sync)),
+    headline: headlineOf(recorded),
     conditions,
   });
 }
