@@ -11,11 +11,12 @@
  * | `auth/` | authentication, ACLs and the audit log, as a wrapper around the broker |
  * | `broker/` | the typed, protocol-independent interface for clients |
  * | `reports/` | status reports, and the findings of `walrus cli check` |
- * | `features/` | groups, transactions, queues, search, backup, compaction and mirrors |
+ * | `features/` | groups, transactions, queues, lag, search, backup, salvage, compaction and mirrors |
  * | `cluster/` | membership, placement, repair and rollback detection |
  * | `controller/` | appends, fetches and long polls, routed to the partition leader |
  * | `replication/` | segments: leader, followers, fencing and recovery |
  * | `metadata/` | the Raft state machine: nodes, topics, segments and users |
+ * | `calls/` | the type of a call table: each call's ACL, cost, audit line and availability |
  * | `schemas/` | decoding and encoding with a schema registry |
  * | `rpc/`, `records/`, `quotas/` | calls between nodes, the record batch format, and rate limits |
  * | `common/`, `metrics/` | configuration, errors, memory budget, background jobs and the metric registry |

@@ -1,7 +1,7 @@
 /**
- * The protocol-independent operations that a node offers to clients. `broker.ts` is the interface,
- * and `cluster_broker.ts` implements it. The other files administer topics, nodes, users and
- * settings.
+ * The protocol-independent operations that a node offers to clients. `broker.ts` joins the call
+ * tables of the controller, the features and this folder, and `cluster_broker.ts` creates their
+ * owners. The other files administer topics, nodes, users and settings.
  *
  * Uses reports, features, cluster, controller and metadata.
  *

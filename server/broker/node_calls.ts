@@ -156,7 +156,7 @@ export class NodeCalls {
 
 const ADMINISTERS = { needs: onCluster("alter") } as const;
 
-/** Their table. */
+/** The call table of nodes. */
 export const NODE_CALLS: CallTable<Calls<NodeCalls>> = {
   describeCluster: {
     run({ acls, api }, listener) {

@@ -226,7 +226,7 @@ export class TopicCalls {
   }
 }
 
-/** Their table. */
+/** The call table of topics. */
 export const TOPIC_CALLS: CallTable<
   Calls<TopicCalls>,
   Calls<TopicCalls> & { partitions: PartitionChooser }

@@ -8,7 +8,7 @@ import { type Acls, type AuditLine, type CallTable, FREE, onCluster } from "../c
 import { type AclBinding, aclsText, type Expecting } from "../common/mod.ts";
 import type { UserApi, UserChange } from "./user_admin.ts";
 
-/** The table. */
+/** The call table of users. */
 export const USER_CALLS: CallTable<UserApi> = {
   list: { needs: onCluster("alter"), cost: FREE },
   put: {

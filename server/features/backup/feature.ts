@@ -80,7 +80,7 @@ export interface BackupCalls {
   restorePoints(): Promise<readonly Code.RestorePointName[]>;
 }
 
-/** Their table. */
+/** The call table of the backup. */
 export const BACKUP_CALLS: CallTable<BackupCalls> = {
   moveBackup: { needs: onCluster("alter"), audit: () => ["move backup", "new prefix"] },
   restorePoints: { needs: onCluster("describe"), cost: FREE },

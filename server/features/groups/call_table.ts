@@ -95,7 +95,7 @@ export type GroupAdminCalls = Pick<
   "deleteGroup" | "deleteGroupOffsets" | "describeGroup" | "resetGroup"
 >;
 
-/** Their table. */
+/** The call table of a group's administration. */
 export const GROUP_ADMIN_CALLS: CallTable<GroupAdminCalls> = {
   describeGroup: { needs: onGroup("describe"), cost: FREE },
   resetGroup: {

@@ -139,7 +139,7 @@ export class ConsumerReports {
 /** The calls of {@link ConsumerReports}. */
 export type ConsumerReportCalls = Omit<Calls<ConsumerReports>, "lags">;
 
-/** Their table. */
+/** The call table of the reports of lag. */
 export const CONSUMER_REPORT_CALLS: CallTable<ConsumerReportCalls> = {
   groupReports: {
     async run({ acls, api }, name) {

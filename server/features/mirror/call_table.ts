@@ -12,7 +12,7 @@ import type { Mirrors } from "./mirror_api.ts";
  */
 const needs = onCluster("alter");
 
-/** The table. */
+/** The call table of mirrors. */
 export const MIRROR_CALLS: CallTable<Mirrors> = {
   plan: { needs, audit: (spec) => ["plan mirror", spec.name, textOf(spec)] },
   start: { needs, audit: (spec) => ["start mirror", spec.name, textOf(spec)] },

@@ -204,7 +204,7 @@ const CATALOG_CALLS: CallTable<Omit<QueueApi, keyof WorkerCalls | keyof Operator
   },
 };
 
-/** The table. */
+/** The call table of queues. */
 export const QUEUE_CALLS: CallTable<QueueApi> = {
   ...WORKER_CALLS,
   ...OPERATOR_CALLS,

@@ -80,8 +80,8 @@ export interface ForwardedTakesDeps {
 }
 
 /**
- * Tracks the take requests that this node has forwarded or served. `Queues` and other nodes call
- * it.
+ * Tracks the take requests that this node has forwarded or served. `WorkerCalls` and other nodes
+ * call it.
  */
 export class ForwardedTakes {
   readonly #deps: ForwardedTakesDeps;

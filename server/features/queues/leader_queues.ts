@@ -90,7 +90,7 @@ class ReadyPartitions {
 }
 
 /**
- * Owns the queue state of all partitions that this node leads, loaded lazily. `Queues` and the
+ * Owns the queue state of all partitions that this node leads, loaded lazily. The queue API and the
  * queue RPCs call it.
  */
 export class LeaderQueues {

@@ -124,7 +124,7 @@ export interface MemberIsolationDeps {
 }
 
 /**
- * Owns the node's per-member leases and claims. `Queues` calls it for share fetches and
+ * Owns the node's per-member leases and claims. `WorkerCalls` calls it for share fetches and
  * acknowledgements.
  */
 export class MemberIsolation {

@@ -122,7 +122,7 @@ export interface SalvageCalls {
   acceptLoss(damage: ReportedDamage): Promise<void>;
 }
 
-/** Their table. */
+/** The call table of salvage. */
 export const SALVAGE_CALLS: CallTable<SalvageCalls> = {
   acceptLoss: {
     needs: onCluster("alter"),

@@ -7,7 +7,7 @@
  * - `api.ts` exports the request and response types for the console, the CLI and tests.
  *
  * To add a route, add its schema and handler to `routes/`, a broker method that owns the state, and
- * that method's ACL and audit rule in `auth/authorized_broker.ts`.
+ * that method's row in its call table (`calls/table.ts`).
  *
  * A single node loads the HTTP libraries for its first HTTP client. Uses `broker/`, `auth/`,
  * `records/` and the limits that all protocols share.

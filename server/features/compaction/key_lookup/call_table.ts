@@ -8,7 +8,7 @@ import { type Acls, type CallTable, FREE } from "../../../calls/mod.ts";
 import type { Owned } from "../../../common/mod.ts";
 import type { TableApi } from "./tables.ts";
 
-/** The table. */
+/** The call table of key lookups. */
 export const TABLE_CALLS: CallTable<TableApi> = {
   newest: {
     run: async ({ acls, api }, name, key, how) =>
