@@ -4,6 +4,8 @@
  * @module
  */
 
+import assert from "node:assert/strict";
+import { INTAKE_LIMITS } from "../../../storage/library/intake.ts";
 import { Walrus } from "../../../storage/library/mod.ts";
 import { silentLogger } from "../../../world/mod.ts";
 import { LIGHT_STORAGE } from "../../sim/shape.ts";
@@ -20,6 +22,7 @@ export interface FrozenLibrary {
 function withLibrary<T>(
   files: Files,
   use: (walrus: Walrus, drive: SimDrive) => Promise<T>,
+  options: { fsync?: "none" } = {},
 ): Promise<T> {
   const clock = new SimClock();
   const random = new SeededRandom("library");
@@ -27,18 +30,27 @@ function withLibrary<T>(
   putFiles(drive, files);
   const world = { clock, random, disk: drive.mount(), logger: silentLogger };
   return clock.settle(
-    Walrus.openIn(world, { limits: LIGHT_STORAGE }).then((walrus) => use(walrus, drive)),
+    Walrus.openIn(world, { ...options, limits: LIGHT_STORAGE }).then((walrus) =>
+      use(walrus, drive)
+    ),
   );
 }
 
-/** Writes the directory. */
-export function freezeLibrary(): Promise<FrozenLibrary> {
-  return withLibrary({}, async (walrus, drive) => {
+/** Writes the directory. The last entries are only in the intake. */
+export async function freezeLibrary(): Promise<FrozenLibrary> {
+  const synced = await withLibrary({}, async (walrus, drive) => {
     await walrus.batchAppendForTopic("t", ["a", "b"]);
     await walrus.readNext("t", { checkpoint: true });
     await walrus.appendForTopic("t", "c");
-    return { files: filesOf(drive), unread: ["b", "c"] };
+    return filesOf(drive);
   });
+  return await withLibrary(synced, async (walrus, drive) => {
+    const unsynced = Array.from({ length: 4 * INTAKE_LIMITS.commitsMin }, (_, n) => `d${n}`);
+    for (const entry of unsynced) await walrus.appendForTopic("t", entry);
+    const files = filesOf(drive);
+    assert.ok("intake-a" in files, "the directory has an intake");
+    return { files, unread: ["b", "c", ...unsynced] };
+  }, { fsync: "none" });
 }
 
 /** Opens the directory, appends to it, and returns the differences from the required entries. */

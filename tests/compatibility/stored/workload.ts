@@ -368,7 +368,7 @@ async function transactions(site: Site): Promise<FeatureContents> {
 
 /**
  * Offset 0 is accepted, 1 is a dead letter, 2 is leased, 3 to 8 are delayed, 9 is accepted, and 10
- * is available.
+ * is available. Then 8 is cancelled, and so is 11, which the queue has not read.
  */
 async function queue(site: Site): Promise<FeatureContents> {
   const { topic } = QUEUE;
@@ -391,7 +391,11 @@ async function queue(site: Site): Promise<FeatureContents> {
     (await call(site, ({ queues }) => queues.deadLetters(QUEUE, { from: 0 }))).deadLetters
       .length === 0
   ) await site.wait(100);
-  await append(site, { topic, value: "v10" });
+  for (const value of ["v10", "v11"]) await append(site, { topic, value });
+  for (const offset of [delayed.pop()!, 11]) {
+    const target = { ...QUEUE, partition: 0 };
+    assert.ok(await call(site, ({ queues }) => queues.decide(target, offset, "cancel")));
+  }
   const path = `/v1/topics/${topic}/queues/${QUEUE.queue}`;
   const someDue: Contents[number] = ["acquire", "5.5", [2, 3, 4, 5, 10]];
   return {
