@@ -159,11 +159,8 @@ export function reasonOf(thrown: unknown): string {
 function describe(thrown: unknown, seen: Set<unknown>): string {
   if (typeof thrown !== "object" || thrown === null) return String(thrown);
   seen.add(thrown);
-  const { cause, code, errors, message, status } = thrown as Record<string, unknown>;
-  let text = String(thrown);
-  if (text.includes("[object Object]")) {
-    text = typeof message === "string" && message !== "" ? message : JSON.stringify(thrown);
-  }
+  const { cause, code, errors, status } = thrown as Record<string, unknown>;
+  let text = textOf(thrown);
   const codes = [code, status].filter((each) =>
     ["string", "number"].includes(typeof each) && !text.includes(`${each}`)
   );
@@ -173,6 +170,17 @@ function describe(thrown: unknown, seen: Set<unknown>): string {
     .slice(0, Math.max(0, CAUSES_MAX - seen.size));
   const texts = new Set(causes.map((each) => describe(each, seen)));
   return texts.size === 0 ? text : `${text}; caused by ${[...texts].join("; ")}`;
+}
+
+/** Doesn't throw, so that one circular cause doesn't hide the error that it belongs to. */
+function textOf(thrown: { message?: unknown }): string {
+  try {
+    if ("toString" in thrown && !`${thrown}`.includes("[object Object]")) return `${thrown}`;
+    if (typeof thrown.message === "string" && thrown.message !== "") return thrown.message;
+    return JSON.stringify(thrown, (_, value) => typeof value === "bigint" ? `${value}` : value);
+  } catch {
+    return "a value that can't be converted to a string";
+  }
 }
 
 /** Describes messages that were deleted before they were read. */

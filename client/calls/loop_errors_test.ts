@@ -42,6 +42,8 @@ Deno.test("reasonOf() names causes and codes, and a long reason keeps its end", 
   const refused = Object.assign(new Error("connect failed"), { code: "ECONNREFUSED" });
   const circular = new Error("again");
   circular.cause = circular;
+  const response = { status: 502, request: {} };
+  response.request = { response };
   const rows = [
     [
       new TypeError("fetch failed", { cause: refused }),
@@ -51,6 +53,11 @@ Deno.test("reasonOf() names causes and codes, and a long reason keeps its end", 
     [{ status: 402, message: "card declined" }, "card declined (402)"],
     [{ id: 7 }, '{"id":7}'],
     [circular, "Error: again"],
+    [new Error("declined", { cause: { id: 7n } }), 'Error: declined; caused by {"id":"7"}'],
+    [
+      new Error("declined", { cause: response }),
+      "Error: declined; caused by a value that can't be converted to a string (502)",
+    ],
     [null, "null"],
   ] as const;
   for (const [thrown, reason] of rows) assert.equal(reasonOf(thrown), reason);
