@@ -68,7 +68,10 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
       <button type="button" onClick={() => setOpen("purge")}>Purge…</button>
       {open === "job" && <AnyJobDialog queue={queue} onClose={close} />}
       {open === "seek" && <SeekDialog queue={queue} onClose={close} />}
-      {open === "purge" && <PurgeDialog queue={queue} onClose={close} />}
+      {open === "purge" && (
+        // The key makes the dialog count again when a partition fails or returns.
+        <PurgeDialog key={queue.unavailablePartitions} queue={queue} onClose={close} />
+      )}
       {open === "discard" && <DiscardDialog queue={queue} onClose={close} />}
       {open === "redrive" && <RedriveAllDialog queue={queue} onClose={close} />}
     </>

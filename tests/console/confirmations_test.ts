@@ -125,8 +125,13 @@ async function use(
     await client.register("jobs");
     await client.http(`PUT ${QUEUE}`, { settings: { "share.release.backoff.mode": "off" } });
     await produce("jobs", 3);
+    // The dialog opens while a partition is unavailable, and gets its count afterwards.
+    const degraded = { ...await queue(), unavailablePartitions: 1 };
+    await page.route(`**${QUEUE}`, (route) => route.fulfill({ json: degraded }));
     await goTo("queues/jobs/mailer");
-    await open("Purge…", "discards 3 available");
+    await open("Purge…", "try again later");
+    await page.unrouteAll();
+    await dialog.getByText("discards 3 available").waitFor();
     await assertUsable(page, "purge");
     await produce("jobs", 2);
     await confirm("applied");
