@@ -90,10 +90,11 @@ export interface TransactionAdminApi {
   /** Describes the producers of a partition. */
   producers(partition: string): Promise<readonly ProducerDescription[]>;
   /**
-   * Aborts the id's open transaction, and fences its producer. Returns false if none is open, or if
-   * `startedMs` is that of another transaction.
+   * Aborts the id's open transaction, and fences its producer.
+   *
+   * @throws {InvalidTransactionStateError} if none is open, or if `startedMs` is that of another.
    */
-  abort(transactionalId: string, startedMs?: number | null): Promise<boolean>;
+  abort(transactionalId: string, startedMs?: number | null): Promise<void>;
   /**
    * Aborts a hanging transaction in one partition, which a recovery with data loss can leave
    * behind. ⛔ Rejects a transaction that the coordinator still tracks, because it may be committed
@@ -159,9 +160,11 @@ export class TransactionCalls implements TransactionAdminApi {
     return this.#call(this.#rpc.end, producer, decision);
   }
 
-  abort(transactionalId: string, startedMs: number | null = null): Promise<boolean> {
-    return this.#call(this.#rpc.abort, transactionalId, startedMs).catch(
-      fallbackOn("unknownTopic", false),
+  async abort(transactionalId: string, startedMs: number | null = null): Promise<void> {
+    const aborted = this.#call(this.#rpc.abort, transactionalId, startedMs);
+    if (await aborted.catch(fallbackOn("unknownTopic", false))) return;
+    throw new InvalidTransactionStateError(
+      `transaction ${transactionalId} is already committing or aborting, or has ended`,
     );
   }
 

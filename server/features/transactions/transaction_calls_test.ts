@@ -28,7 +28,8 @@ function callsWith(
   const ends: TransactionEnd[] = [];
   const idOf = (transaction: bigint) =>
     Promise.resolve(tracked.includes(transaction) ? "id" : null);
-  const coordinator = { idOf } as TransactionCallsDeps["coordinator"];
+  const abort = (id: string) => Promise.resolve(id === "open");
+  const coordinator = fake<TransactionCallsDeps["coordinator"]>({ idOf, abort });
   const deps = {
     coordinator,
     partitions: {
@@ -72,4 +73,10 @@ Deno.test("TransactionCalls.abortHanging() rejects a transaction that may be com
   const { calls, ends } = callsWith([TRANSACTION]);
   await assert.rejects(calls.abortHanging("t", PRODUCER), /is not hanging/);
   assert.deepEqual(ends, []);
+});
+
+Deno.test("TransactionCalls.abort() fails if it aborts nothing, so that the audit log says so", async () => {
+  const { calls } = callsWith([]);
+  await calls.abort("open");
+  await assert.rejects(calls.abort("committed"), InvalidTransactionStateError);
 });

@@ -140,11 +140,7 @@ export const TRANSACTION_ROUTES: readonly Route[] = [
         if (open === undefined) continue;
         await broker.transactionAdmin.abortHanging(name, { ...open, epoch: open.producerEpoch });
       }
-    } else if (!await broker.transactionAdmin.abort(row.transactionalId, Number(row.version))) {
-      const detail =
-        `transaction ${row.transactionalId} is already committing or aborting, or has ended`;
-      throw new HttpError(409, "invalidTransactionState", detail);
-    }
+    } else await broker.transactionAdmin.abort(row.transactionalId, Number(row.version));
   }),
 ];
 
