@@ -3,7 +3,7 @@ import { fileURLToPath } from "node:url";
 import { RawClient, registerTopics, withCluster } from "./mod.ts";
 import { filesIn, realLogFiles } from "../helpers/real_logs.ts";
 
-const SOURCES = new URL("../../server/", import.meta.url);
+const SOURCES = new URL("../../server/node/", import.meta.url);
 /** Number of requests in flight. */
 const DEPTH = 256;
 const LINE_FEED = 0x0a;

@@ -361,7 +361,7 @@ async function useConsole(
     // Later steps expect only one topic with "orders" in its name.
     const letters = `http://127.0.0.1:${clientPorts[0]}/v1/topics/dlq.orders.packers`;
     assert.equal((await fetch(letters, { method: "DELETE" })).status, 204);
-    await page.getByRole("link", { name: "Transactions" }).click();
+    await page.getByRole("link", { name: "Transactions", exact: true }).click();
   });
 
   await step("passes the accessibility checks", async () => {

@@ -79,12 +79,14 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
   const action = `Can't connect to ${formatAddress(address)}`;
   return new Promise((resolve, reject) => {
     const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
+    // In Cloudflare Workers, a socket with `onread` stops after its first read.
+    const areChunksLent = tls === null && globalThis.navigator?.userAgent !== "Cloudflare-Workers";
     const tcp: Socket = connect({
       ...targetOf(address),
       port: address.port,
       noDelay: true,
       ...keepAlive,
-      ...tls === null && { onread: readsIntoOneBuffer(() => tcp) },
+      ...areChunksLent && { onread: readsIntoOneBuffer(() => tcp) },
     });
     let socket = tcp;
     const timer = setTimeout(() => {
@@ -100,9 +102,7 @@ export function connectSocket(address: DialAddress, options: SocketOptions): Pro
     const succeed = () => {
       clearTimeout(timer);
       const remote = formatAddress(address);
-      resolve(
-        new SocketConnection(socket, { remote, unreadBytesMax, tcp, areChunksLent: tls === null }),
-      );
+      resolve(new SocketConnection(socket, { remote, unreadBytesMax, tcp, areChunksLent }));
     };
     tcp.on("error", fail).once("connect", () => {
       if (tls === null) return succeed();
