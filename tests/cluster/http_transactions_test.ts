@@ -207,6 +207,8 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
     });
 
     await step("An open transaction is listed with the groups it blocks, and aborted", async () => {
+      // `copier` still has a message to read, so the transaction doesn't block it yet.
+      await client.http("POST /v1/groups/billing/reset", { topic: "orders", to: "latest" });
       const producerId = await openTransaction(one, { id: "slow", topic: "orders" });
       await client.put("orders", "d");
       const { transactions } = await client.http<TransactionList>("GET /v1/transactions");
@@ -215,7 +217,8 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
           partition: "orders",
           lastStableOffset: 3,
           messageCount: 2,
-          groups: ["billing", "copier"],
+          groups: ["billing"],
+          queues: [],
         },
       ];
       assert.deepEqual(
