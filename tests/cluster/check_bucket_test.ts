@@ -17,7 +17,7 @@ Deno.test("walrus check-bucket accepts a directory, and leaves it unchanged", ()
   inFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/mine`, "");
     const { code, text } = await walrus(["check-bucket", `file://${folder}`]);
-    assert.match(text, /^(OK .*\n){12}Walrus can use .*: 0 warnings\.\n$/);
+    assert.match(text, /^(OK .*\n){11}Walrus can use .*: 0 warnings\.\n$/);
     assert.equal(code, 0);
     assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["mine"]);
   }));

@@ -113,6 +113,8 @@ export class Machine {
   advertisedHost: string | undefined;
   /** The code that the node runs, effective at the next start. */
   build: Build = CURRENT_BUILD;
+  /** The code of the latest start. */
+  startedBuild: Build = CURRENT_BUILD;
   /** Resolves when the last start has succeeded or failed. */
   started: Promise<void> = Promise.resolve();
   /** Overrides for the settings from the shape, effective at the next start. */
@@ -177,6 +179,7 @@ export class Machine {
     this.#gate = gate;
     const start = ++this.#starts;
     const { build } = this;
+    this.startedBuild = build;
     this.state = "starting";
     this.#uncertain = null;
     transcript.add(this.host, `start ${start}`);

@@ -209,7 +209,7 @@ export class QueueLoad {
     const action = random.chance(0.7) ? "cancel" : "run";
     const machine = random.pick(this.#deps.machines);
     // The last release has no route for these actions.
-    if (machine.build.name === "lastRelease") return;
+    if (machine.startedBuild.name === "lastRelease") return;
     this.history.deciding(job, action);
     const isDone = await this.#callOn(
       machine,
