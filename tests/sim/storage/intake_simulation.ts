@@ -179,7 +179,10 @@ class IntakeSimulation {
     assert(readOffset <= Math.min(endOffset, topic.askedOffset), `${topic.name} skips entries`);
     let last = { call: -1, index: 0, count: 1 };
     for (let offset = readOffset; offset < endOffset;) {
-      for (const entry of await this.#clock.settle(walrus.readFrom(topic.name, offset))) {
+      const read = walrus.readFrom(topic.name, offset).catch(({ message }) =>
+        assert.fail(`${topic.name} counts an entry that it can't read: ${message}`)
+      );
+      for (const entry of await this.#clock.settle(read)) {
         assert.equal(entry.text(), topic.texts[offset] ??= entry.text(), `offset ${offset}`);
         const [call, index, count] = entry.text().split(/[ /]/).map(Number) as number[];
         const isNext = index === 0 ? call! > last.call && last.index === last.count - 1 : true;
