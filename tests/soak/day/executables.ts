@@ -5,18 +5,19 @@
  */
 
 import { existsSync } from "node:fs";
-import { relative } from "node:path";
+import { dirname, relative } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { runProgram } from "../../processes.ts";
 import { exportLastRelease, WORKING_TREE } from "../../compatibility/builds.ts";
 import { copySource, type Edit, PROGRAM_PATHS } from "../../helpers/source_copy.ts";
 
 const PROBE = relative(WORKING_TREE, fileURLToPath(new URL("./memory_probe.ts", import.meta.url)));
+const PROBED_MODULE = "server/node/shutdown.ts";
 /** Adds `memory_probe.ts` to a module that each node loads. */
 export const PROBE_EDIT: Edit = {
-  file: "server/node/shutdown.ts",
+  file: PROBED_MODULE,
   from: "const PHASES =",
-  to: `import "../${PROBE}";\nconst PHASES =`,
+  to: `import "${relative(dirname(PROBED_MODULE), PROBE)}";\nconst PHASES =`,
 };
 
 /** Returns the executable of the last release. */
