@@ -6,7 +6,7 @@
 
 import { assert } from "../world/mod.ts";
 import type { Eraser, GroupCommit, LogState, Reserve, StoreDeps } from "./writing/mod.ts";
-import type { Extent, LogPoint } from "./layout/mod.ts";
+import type { ByteRange, Extent, LogPoint } from "./layout/mod.ts";
 import { DiskFullError } from "./common/mod.ts";
 import type { ColdLogs } from "./cold/mod.ts";
 import { checkRange, type LogReader } from "./reading/mod.ts";
@@ -189,7 +189,11 @@ export class LogCutter {
   }
 
   /** Adds the ranges of extents that the log has lost to `releases`. */
-  release(log: LogState, extents: Extent[], releases = this.#deps.commit.filling.releases): void {
+  release(
+    log: LogState,
+    extents: Extent[],
+    releases: ByteRange[] = this.#deps.commit.filling.releases,
+  ): void {
     assert(log.cold === null, "CL4: a log is warm before it loses extents");
     assert(
       this.#deps.mark.mayLoseExtents(log),

@@ -7,12 +7,14 @@
 
 import { readdirSync } from "node:fs";
 import config from "../../deno.json" with { type: "json" };
-import { mustRun } from "../tools.ts";
+import { BuildError, mustRun } from "../tools.ts";
 
 const TIMEOUT_MS = 600_000;
 const RELATIVE_IMPORT = /(?<=\b(?:from |import |import\()"\.[^"]+)\.ts"/g;
 /** The compiler adds this line to each declaration file. It contains the path of the checkout. */
 const MODULE_NAME = /^\/\/\/ <amd-module .*\n/m;
+/** The compiler names an inferred type like this, with the path of the checkout. */
+const ABSOLUTE_IMPORT = /.*\bimport\("file:.*/;
 
 /** Writes a `.js` and a `.d.ts` file to the empty `folder`, for each module of the library. */
 export async function transpileLibrary(folder: string): Promise<void> {
@@ -28,6 +30,10 @@ export async function transpileLibrary(folder: string): Promise<void> {
   await transpile("--no-check", ...modules.map((name) => `${name}.ts`));
   for (const path of modules.flatMap((name) => [`${name}.js`, `${name}.d.ts`])) {
     const text = await Deno.readTextFile(`${folder}/${path}`);
+    const line = ABSOLUTE_IMPORT.exec(text)?.[0].trim();
+    if (line) {
+      throw new BuildError(`${path} imports an absolute path. Annotate the type in: ${line}`);
+    }
     await Deno.writeTextFile(
       `${folder}/${path}`,
       text.replace(MODULE_NAME, "").replaceAll(RELATIVE_IMPORT, '.js"'),
