@@ -15,6 +15,7 @@ const NODES = new TestBrokers();
 Deno.test.afterEach(() => NODES.stop());
 
 const NO_ID = "00000000-0000-0000-0000-000000000000";
+const UNKNOWN_ID = "12345678-1234-1234-1234-123456789abc";
 const TOPIC = 2;
 
 function newTopic(name: string, options = {}) {
@@ -55,9 +56,7 @@ Deno.test("Metadata auto-creates topics only if the client allows it", async () 
   for (const name of [null, ""]) {
     const byId = await client.ask("Metadata", 12, { topics: [{ name, topicId }] });
     assert.equal(byId.topics[0]?.name, "a");
-    const unknown = await client.ask("Metadata", 12, {
-      topics: [{ name, topicId: topicId.replace(/.$/, "f") }],
-    });
+    const unknown = await client.ask("Metadata", 12, { topics: [{ name, topicId: UNKNOWN_ID }] });
     assert.equal(nameOf(unknown.topics[0]!.errorCode), "UNKNOWN_TOPIC_ID");
   }
 });
