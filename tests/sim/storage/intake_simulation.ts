@@ -49,6 +49,7 @@ class IntakeSimulation {
   #walrus: Walrus | null = null;
   #calls = 0;
   #boots = 0;
+  #starts = 0;
   #hasFailedSync = false;
   #failure: unknown = null;
 
@@ -201,7 +202,8 @@ class IntakeSimulation {
 
   #start(): Promise<Walrus> {
     const fsync = this.#random.pick<FsyncPolicy>(["none", "none", "none", { ms: 20 }, "each"]);
-    const [clock, random] = [this.#clock, this.#random.fork("process")];
+    // Each process needs its own numbers, because recovery relies on unique journal epochs.
+    const [clock, random] = [this.#clock, this.#random.fork(`process ${++this.#starts}`)];
     const world = { disk: this.#drive.mount(), clock, random, logger: silentLogger };
     const options = { bootId: `${this.#boots}`, intakeLimits: LIMITS, trimEveryBytes: 5000 };
     return Walrus.openIn(world, { ...options, fsync });
