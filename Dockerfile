@@ -1,6 +1,6 @@
 # Builds the container image from source: docker build -t localhost/walrus .
 # The reproducible image of a release has the same configuration, in packaging/release/Containerfile.
-FROM denoland/deno:bin-2.9.10 AS deno
+FROM denoland/deno:bin-2.9.11 AS deno
 
 FROM debian:12-slim AS base
 # Health checks use wget.

@@ -301,7 +301,7 @@ Deno.test("Lint rules detect tasks that run a missing file", () => {
 });
 
 Deno.test("Lint rules detect citations of missing tasks", () => {
-  const text = "Type `deno task x` or `npx -y deno@2.9.10 task y`.\n";
+  const text = "Type `deno task x` or `npx -y deno@2.9.11 task y`.\n";
   assert.deepEqual(rulesBroken(plant("README.md", text)), ["task-exists README.md"]);
 });
 

@@ -41,16 +41,16 @@ jobs:
       - uses: actions/checkout@v7
       - name: Start a node and send a message
         run: |
-          npx -y deno@2.9.10 --version
-          npx -y deno@2.9.10 task -q serve --dev &
-          npx -y deno@2.9.10 task -q cli --wait 120s put logs hello
-          npx -y deno@2.9.10 task -q cli tail logs --from earliest -n 1 | grep -x hello
+          npx -y deno@2.9.11 --version
+          npx -y deno@2.9.11 task -q serve --dev &
+          npx -y deno@2.9.11 task -q cli --wait 120s put logs hello
+          npx -y deno@2.9.11 task -q cli tail logs --from earliest -n 1 | grep -x hello
           kill "$(lsof -t -i tcp:8080 -s tcp:listen)"
-      - run: npx -y deno@2.9.10 task test
-      - run: npx -y deno@2.9.10 test -A --no-check tests/npm/library_test.ts
+      - run: npx -y deno@2.9.11 task test
+      - run: npx -y deno@2.9.11 test -A --no-check tests/npm/library_test.ts
       - name: Start a node from the npm package
         run: |
-          npx -y deno@2.9.10 task npm
+          npx -y deno@2.9.11 task npm
           cd "$RUNNER_TEMP"
           npm install --prefix . "$GITHUB_WORKSPACE"/dist/npm/*.tgz
           node_modules/.bin/walrus version

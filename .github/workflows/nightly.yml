@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.10
+          deno-version: 2.9.11
       # `engines` needs Docker and cgroup v1, which the container lacks. A part that can't run fails its job.
       - id: list
         shell: bash
@@ -65,5 +65,5 @@ jobs:
       - uses: actions/checkout@v7
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.10
+          deno-version: 2.9.11
       - run: deno task audit

@@ -54,7 +54,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: denoland/setup-deno@v2
         with:
-          deno-version: 2.9.10
+          deno-version: 2.9.11
       # Trusted publishing needs npm 11.5.1. The runner's default Node.js has an older one.
       - uses: actions/setup-node@v7
         with:

@@ -6,7 +6,7 @@
  */
 
 /** The version of Deno that builds and tests use. It is also the oldest supported version. */
-export const DENO_PINNED = "2.9.10";
+export const DENO_PINNED = "2.9.11";
 
 /** Returns an error message if this version of Deno is too old, or else `null`. */
 export function whyUnsupportedDeno(version: string): string | null {

@@ -28,7 +28,7 @@ const BURST_WRITES_MAX = 32;
  */
 const LARGE_CHUNK_BYTES_MIN = 16 * 1024;
 /** The version of Deno whose internals {@link avoidOutputCopy} was checked against. */
-export const DENO_CHECKED = "2.9.10";
+export const DENO_CHECKED = "2.9.11";
 
 /** The TLS socket above a {@link CiphertextStream}. */
 export interface TlsLayer {

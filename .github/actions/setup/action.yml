@@ -11,7 +11,7 @@ runs:
   steps:
     - uses: denoland/setup-deno@v2
       with:
-        deno-version: 2.9.10
+        deno-version: 2.9.11
     # Debian 12 has Go 1.19, which is too old for the tests' tools.
     - uses: actions/setup-go@v7
       with:

@@ -212,7 +212,7 @@ export class SimBucket {
       return work();
     } finally {
       await this.#wait(fate === "slowResponse" ? this.longMs : this.latencyMs);
-      // deno-lint-ignore no-unsafe-finally -- a lost response hides the result, even an error
+      // A lost response hides the result, even an error.
       if (fate === "lost") throw failure("unavailable");
     }
   }
