@@ -513,11 +513,10 @@ testCli("walrus cli creates, alters and describes a topic, and looks up its keys
   );
   await run("topics alter t --delete-config retention.ms");
   const topic = JSON.parse((await run("topics describe t --json")).out);
-  deepStrictEqual([topic.retention.ms, topic.isCompacted, topic.replicationFactor], [
-    null,
-    true,
-    1,
-  ]);
+  deepStrictEqual(
+    [topic.retention.ms, topic.isCompacted, topic.replicationFactor],
+    [null, true, 1],
+  );
   match((await run("topics alter other --partitions 2")).error, /unknown topic other/);
   const check = await run("check --nodes 2 --json");
   deepStrictEqual([check.code, JSON.parse(check.out).topicCount], [1, 1]);
@@ -649,11 +648,10 @@ Deno.test("walrus shows its equivalent of an rpk, nats, kcat or redis-cli comman
   ] as const;
   for (const [guess, usage] of guesses) {
     const { code, out, error } = await run(...guess.split(" "));
-    deepStrictEqual([code, out, error.split("Did you mean ")[1]], [
-      2,
-      "",
-      `walrus cli ${usage}?\n`,
-    ]);
+    deepStrictEqual(
+      [code, out, error.split("Did you mean ")[1]],
+      [2, "", `walrus cli ${usage}?\n`],
+    );
   }
   for (const help of ["-h", "-h serve", "cli -h", "cli -h put", "cli put -h logs"]) {
     strictEqual((await run(...help.split(" "))).code, 0, help);

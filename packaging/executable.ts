@@ -117,9 +117,10 @@ async function chooseForm(
 
 async function writeCompiled(path: string, { arch, shim }: Target): Promise<void> {
   const commit = await commitOfSource();
-  const program = await bundleProgram({ form: "deno compile", commit }, {
-    shimBeside: SHIM_BESIDE,
-  });
+  const program = await bundleProgram(
+    { form: "deno compile", commit },
+    { shimBeside: SHIM_BESIDE },
+  );
   await buildCompiledForm({ arch, program, shim, shimBeside: SHIM_BESIDE }, path);
 }
 

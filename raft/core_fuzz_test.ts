@@ -6,10 +6,10 @@ import { configurationOf } from "./membership.ts";
 import type { Message } from "./messages.ts";
 
 /** Mostly small numbers, which often match the core's own, and sometimes a huge one. */
-const number = fc.oneof({ weight: 20, arbitrary: fc.nat(8) }, {
-  weight: 1,
-  arbitrary: fc.constant(2 ** 40),
-});
+const number = fc.oneof(
+  { weight: 20, arbitrary: fc.nat(8) },
+  { weight: 1, arbitrary: fc.constant(2 ** 40) },
+);
 const flag = fc.boolean();
 
 function of<T extends Message["type"]>(type: T, fields: object): fc.Arbitrary<Message> {
@@ -17,10 +17,10 @@ function of<T extends Message["type"]>(type: T, fields: object): fc.Arbitrary<Me
     type: fc.constant(type),
     from: fc.integer({ min: 2, max: 4 }),
     to: fc.constant(1),
-    term: fc.oneof({ weight: 20, arbitrary: fc.nat(5) }, {
-      weight: 1,
-      arbitrary: fc.constant(2 ** 40),
-    }),
+    term: fc.oneof(
+      { weight: 20, arbitrary: fc.nat(5) },
+      { weight: 1, arbitrary: fc.constant(2 ** 40) },
+    ),
     ...fields,
   }) as fc.Arbitrary<Message>;
 }

@@ -445,10 +445,10 @@ export class RaftNode {
    * @throws {RaftTimeoutError} the change may still be committed
    */
   addLearner(id: number, options: WaitOptions): Promise<void> {
-    return this.#changeMembership({ addLearners: [id] }, {
-      ...options,
-      isDone: (config) => isMember(config, id),
-    });
+    return this.#changeMembership(
+      { addLearners: [id] },
+      { ...options, isDone: (config) => isMember(config, id) },
+    );
   }
 
   /**
@@ -467,11 +467,14 @@ export class RaftNode {
     { demote, promote }: { promote: readonly number[]; demote: readonly number[] },
     options: WaitOptions & { isWanted?: () => boolean },
   ): Promise<void> {
-    return this.#changeMembership({ promote, demote }, {
-      ...options,
-      isDone: ({ voters }) =>
-        promote.every((id) => voters.includes(id)) && !demote.some((id) => voters.includes(id)),
-    });
+    return this.#changeMembership(
+      { promote, demote },
+      {
+        ...options,
+        isDone: ({ voters }) =>
+          promote.every((id) => voters.includes(id)) && !demote.some((id) => voters.includes(id)),
+      },
+    );
   }
 
   /**
@@ -479,10 +482,10 @@ export class RaftNode {
    * `addLearner`.
    */
   removeNode(id: number, options: WaitOptions): Promise<void> {
-    return this.#changeMembership({ remove: [id] }, {
-      ...options,
-      isDone: (config) => !isMember(config, id),
-    });
+    return this.#changeMembership(
+      { remove: [id] },
+      { ...options, isDone: (config) => !isMember(config, id) },
+    );
   }
 
   /**

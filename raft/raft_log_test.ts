@@ -11,11 +11,10 @@ const entry = (index: number, term: number, size = 0): Entry => ({
 });
 
 function logOf(terms: readonly number[], committed = 0): RaftLog {
-  return new RaftLog({ index: 0, term: 0 }, {
-    entries: terms.map((term, i) => entry(i + 1, term)),
-    committed,
-    applied: 0,
-  });
+  return new RaftLog(
+    { index: 0, term: 0 },
+    { entries: terms.map((term, i) => entry(i + 1, term)), committed, applied: 0 },
+  );
 }
 
 Deno.test("RaftLog.findConflictByTerm() skips whole terms, for any two logs", async () => {
@@ -82,12 +81,10 @@ Deno.test("RaftLog.compactTo() removes entries, but retains the index and term o
   assert.equal(log.retentionIndex(3, { entries: 1, bytes: Infinity }), 2);
   assert.equal(log.retentionIndex(3, { entries: 10, bytes: entryBytes(entry(1, 1)) }), 2);
   log.compactTo(2);
-  assert.deepEqual([log.baseIndex, log.termAt(2), log.termAt(1), log.lastIndex], [
-    2,
-    2,
-    undefined,
-    4,
-  ]);
+  assert.deepEqual(
+    [log.baseIndex, log.termAt(2), log.termAt(1), log.lastIndex],
+    [2, 2, undefined, 4],
+  );
   assert.equal(log.retentionIndex(3, { entries: 10, bytes: Infinity }), 2);
 });
 

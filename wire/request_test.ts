@@ -174,10 +174,10 @@ Deno.test("RequestWriter writes the bytes of a PUT", () => {
 Deno.test("parseRequest() accepts a partition in place of a topic, except for REGISTER", () => {
   for (const command of ["GET", "STATE"]) {
     for (const name of ["t/0", "t/7", "t/12345"]) {
-      deepStrictEqual([parse(`${command} ${name}`).topic, parse(`${command} ${name}\n`).kind], [
-        name,
-        command,
-      ]);
+      deepStrictEqual(
+        [parse(`${command} ${name}`).topic, parse(`${command} ${name}\n`).kind],
+        [name, command],
+      );
     }
   }
   const put = parse("PUT t/3 4/5");

@@ -71,10 +71,9 @@ Deno.test("ByteWriter.truncate() and clear() drop written bytes, and ByteReader 
   writer.u32(3);
   writer.truncate(lengthBytes);
   const reader = new ByteReader(writer.copy());
-  assert.deepEqual([reader.u8(), reader.string(), reader.rest()], [
-    1,
-    "\ufeffname \ufffd",
-    Uint8Array.of(2),
-  ]);
+  assert.deepEqual(
+    [reader.u8(), reader.string(), reader.rest()],
+    [1, "\ufeffname \ufffd", Uint8Array.of(2)],
+  );
   assert.equal(writer.clear().lengthBytes, 0);
 });

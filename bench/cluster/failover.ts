@@ -295,21 +295,24 @@ async function load(running: RunningCluster, plan: Partial<BenchPlan>): Promise<
     .map((node) => ({ host: "127.0.0.1", port: node.options.clientPort }));
   const nodes = running.nodes.flatMap(({ pid }) => pid === null ? [] : [pid]);
   const before = { nodes: nodes.map(cpuTimeUsOf), self: cpuTimeUsOf(Deno.pid) };
-  const result = await runBench({
-    ratePerSecond: null,
-    withTails: false,
-    batch: null,
-    kind: "put",
-    addresses,
-    connections: 256,
-    depth: 16,
-    sizeBytes: SIZE_BYTES,
-    seconds: PUT_SECONDS,
-    warmUpSeconds: 0,
-    topics: 1,
-    topicPrefix: "bench",
-    ...plan,
-  }, { clock: new RealClock(), network: new RealNetwork() });
+  const result = await runBench(
+    {
+      ratePerSecond: null,
+      withTails: false,
+      batch: null,
+      kind: "put",
+      addresses,
+      connections: 256,
+      depth: 16,
+      sizeBytes: SIZE_BYTES,
+      seconds: PUT_SECONDS,
+      warmUpSeconds: 0,
+      topics: 1,
+      topicPrefix: "bench",
+      ...plan,
+    },
+    { clock: new RealClock(), network: new RealNetwork() },
+  );
   const perMessage = (us: number) => Math.round(us / result.messages * 100) / 100;
   const nodesUs = nodes.reduce((sum, pid, i) => sum + cpuTimeUsOf(pid) - before.nodes[i]!, 0);
   const clientUs = cpuTimeUsOf(Deno.pid) - before.self;

@@ -75,10 +75,10 @@ export class Workbench {
     const { disableUring, limits = {} } = this.options;
     this.#disk = await openDisk({ directory: this.directory, disableUring });
     const world = { disk: this.#disk, clock: new RealClock(), random: new RealRandom() };
-    this.store = await openLogStore({ ...world, crc: this.#disk.crc32c }, {
-      durability: this.#durability,
-      limits,
-    });
+    this.store = await openLogStore(
+      { ...world, crc: this.#disk.crc32c },
+      { durability: this.#durability, limits },
+    );
     return performance.now() - startMs;
   }
 

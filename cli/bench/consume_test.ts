@@ -16,18 +16,21 @@ async function consume(plan: Pick<BenchPlan, "kind" | "ratePerSecond" | "seconds
     Array(MESSAGES).fill("0123456789"),
   );
   await node.node.broker.deleteRecords("b-0", TRIMMED);
-  return await runBench({
-    addresses: [parseAddress(node.address)!],
-    connections: 2,
-    depth: 4,
-    sizeBytes: 10,
-    batch: null,
-    warmUpSeconds: 0,
-    topics: 1,
-    topicPrefix: "b",
-    withTails: false,
-    ...plan,
-  }, { clock: new RealClock(), network: new RealNetwork() });
+  return await runBench(
+    {
+      addresses: [parseAddress(node.address)!],
+      connections: 2,
+      depth: 4,
+      sizeBytes: 10,
+      batch: null,
+      warmUpSeconds: 0,
+      topics: 1,
+      topicPrefix: "b",
+      withTails: false,
+      ...plan,
+    },
+    { clock: new RealClock(), network: new RealNetwork() },
+  );
 }
 
 Deno.test("runBench() with a rate stops when all messages are consumed", async () => {

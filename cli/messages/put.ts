@@ -300,7 +300,7 @@ class PutJob {
         RESEND,
       );
     }
-    const deps = { ...this.#options, isCompacted: init.isCompacted ?? true, topic };
+    const deps = { ...this.#options, isCompacted: init.isCompacted, topic };
     const partitions = [];
     for (const each of earlier.partitions) partitions.push(await searchBatches(each, deps));
     const doubtful = partitions.filter((each) => mayDouble(each, Date.now()));

@@ -86,18 +86,20 @@ Deno.test("put takes keys, headers, tombstones and delimiters as its flags say",
       [" --delimiter \\n", "\ufeffa\r\n\0", [[null, "\ufeffa\r"], [null, "\0"]]],
       [" --null", "a\n\0b", [[null, "a\n"], [null, "b"]]],
       [" --whole -k k", "a\r\n\0", [["k", "a\r\n\0"]]],
-      [" -K :: -k none -Z", "a::1::2\nb::\n::3\n4", [["a", "1::2"], ["b", null], ["", "3"], [
-        "none",
-        "4",
-      ]]],
+      [" -K :: -k none -Z", "a::1::2\nb::\n::3\n4", [
+        ["a", "1::2"],
+        ["b", null],
+        ["", "3"],
+        ["none", "4"],
+      ]],
       [" --key-field .a.id", '{"a":{"id":9007199254740993}}', [[
         "9007199254740993",
         '{"a":{"id":9007199254740993}}',
       ]]],
-      [" --json -k k --repartition", '{"key":"own","text":"a","partition":9}\n{"text":null}', [[
-        "own",
-        "a",
-      ], ["k", null]]],
+      [" --json -k k --repartition", '{"key":"own","text":"a","partition":9}\n{"text":null}', [
+        ["own", "a"],
+        ["k", null],
+      ]],
     ];
     for (const [index, [flags, input, expected]] of cases.entries()) {
       await client.createTopic(`t${index}`);

@@ -6,10 +6,11 @@ const SIGNAL = `await delay(700); Deno.kill(Deno.pid, "SIGUSR1"); await delay(30
 const NO_FFI = `Deno.dlopen = () => { throw new Error("no FFI"); };`;
 
 for (
-  const [when, steps] of [["after", START + SIGNAL], ["before", SIGNAL + START], [
-    "without FFI after",
-    NO_FFI + START + SIGNAL,
-  ]]
+  const [when, steps] of [
+    ["after", START + SIGNAL],
+    ["before", SIGNAL + START],
+    ["without FFI after", NO_FFI + START + SIGNAL],
+  ]
 ) {
   Deno.test(`SIGUSR1 ${when} start() leaves no debugger open`, async () => {
     const program = `

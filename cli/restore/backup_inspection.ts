@@ -134,11 +134,14 @@ export function dumpBackup(
     const holes = await withProgress(
       { output, totalBytes, isSilent: printer.isSilent },
       (onProgress) =>
-        readPartitions({ ...plan, partitions }, {
-          onProgress,
-          take: ({ info }, records) =>
-            printer.printRecords(records, { partition: info.index, hasOffsets: true }),
-        }),
+        readPartitions(
+          { ...plan, partitions },
+          {
+            onProgress,
+            take: ({ info }, records) =>
+              printer.printRecords(records, { partition: info.index, hasOffsets: true }),
+          },
+        ),
     );
     printer.flush();
     const { count, unreadable } = printer;

@@ -8,11 +8,10 @@ const TWO = {
 
 Deno.test("issuersOf() prefers a value for one issuer to those for all", () => {
   const issuers = issuersOf({ ...TWO, "oidc.ca": "pods=/ca.crt" });
-  assert.deepEqual(issuers.map(({ audiences, caFile, name }) => [name, audiences, caFile]), [[
-    "oidc",
-    ["a", "b"],
-    undefined,
-  ], ["pods", ["c"], "/ca.crt"]]);
+  assert.deepEqual(issuers.map(({ audiences, caFile, name }) => [name, audiences, caFile]), [
+    ["oidc", ["a", "b"], undefined],
+    ["pods", ["c"], "/ca.crt"],
+  ]);
 });
 
 Deno.test("issuersOf() rejects settings that would let strangers in", () => {

@@ -186,11 +186,10 @@ Deno.test("makeServeCommand() reads each flag from the environment, but prefers 
 Deno.test("planServe() needs no other flag with --dev", () => {
   const { config, dataDir } = plan(["--dev"]);
   strictEqual(dataDir, null);
-  deepStrictEqual([config.nodeId, config.raft.port, config.clients[0]!.listen.port], [
-    1,
-    6000,
-    8080,
-  ]);
+  deepStrictEqual(
+    [config.nodeId, config.raft.port, config.clients[0]!.listen.port],
+    [1, 6000, 8080],
+  );
   strictEqual(config.bootstrapWaitMs, 0);
   strictEqual(config.isAutoCreateForText, true);
   strictEqual(config.groupInitialDelayMs, 0);

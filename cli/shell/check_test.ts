@@ -67,10 +67,7 @@ Deno.test("checkCluster() retries until the deadline", async () => {
 Deno.test("checkCluster() fails if the cluster has fewer nodes than expected", async () => {
   deepStrictEqual(await check([[]], 0, { nodesMin: 2 }), [0, HEALTHY]);
   const [code, said] = await check([[]], 0, { nodesMin: 3 });
-  deepStrictEqual([code, said.split(".")[0]], [
-    1,
-    "BAD  the cluster has 2 nodes, expected 3",
-  ]);
+  deepStrictEqual([code, said.split(".")[0]], [1, "BAD  the cluster has 2 nodes, expected 3"]);
 });
 
 Deno.test("checkCluster() lists the last success and last error of each job", async () => {

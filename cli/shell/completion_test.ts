@@ -5,24 +5,27 @@ import { promptCommands } from "./prompt_commands.ts";
 import { inFolder } from "../../tests/helpers/world/mod.ts";
 
 const nothing = () => {};
-const COMMANDS = promptCommands({
-  output: {
-    isTerminal: false,
-    out: nothing,
-    outBytes: nothing,
-    error: nothing,
-    paint: painterFor(false),
-    paintError: painterFor(false),
+const COMMANDS = promptCommands(
+  {
+    output: {
+      isTerminal: false,
+      out: nothing,
+      outBytes: nothing,
+      error: nothing,
+      paint: painterFor(false),
+      paintError: painterFor(false),
+    },
+    prefix: "",
+    standardInput: null,
+    hasTimeout: () => true,
+    withClient: () => Promise.resolve(),
+    interruptible: () => Promise.reject(new Error("not here")),
+    confirm: null,
+    promptSecret: null,
+    warn: nothing,
   },
-  prefix: "",
-  standardInput: null,
-  hasTimeout: () => true,
-  withClient: () => Promise.resolve(),
-  interruptible: () => Promise.reject(new Error("not here")),
-  confirm: null,
-  promptSecret: null,
-  warn: nothing,
-}, { logIn: () => Promise.resolve(), onExit: nothing });
+  { logIn: () => Promise.resolve(), onExit: nothing },
+);
 
 const KNOWN = {
   topics: ["web", "logs", "lost"],

@@ -52,10 +52,11 @@ export function groupsCommand(deps: ShellDeps): Command {
     .clientAction(async (client, { json, name: group }: NounFlags) => {
       if (group === undefined) {
         const groups = await listOf(client, "groups", { hasTrend: true });
-        return printTable(deps, { groups }, {
-          json,
-          table: (_, columns) => groupsTable(groups, columns),
-        });
+        return printTable(
+          deps,
+          { groups },
+          { json, table: (_, columns) => groupsTable(groups, columns) },
+        );
       }
       const details = await client.http<GroupDetails>(`GET ${pathOf(group)}`);
       printTable(deps, details, { json, table: offsetsTable });
@@ -145,10 +146,11 @@ function resetCommand(deps: ShellDeps): Command {
         const body = { ...to, ...shiftBy, topic, partition: partition ?? undefined, dryRun };
         const path = pathOf(group, "reset");
         const { changes } = await client.http<GroupChanges>(`POST ${path}`, body);
-        printTable(deps, { changes }, {
-          json,
-          table: (_, columns) => changesTable(changes, { columns, isDryRun: dryRun }),
-        });
+        printTable(
+          deps,
+          { changes },
+          { json, table: (_, columns) => changesTable(changes, { columns, isDryRun: dryRun }) },
+        );
         if (changes.every(({ from }) => from === null)) {
           deps.warn(
             `${group} had no committed offsets in ${name}. Check the group name with ${deps.prefix}groups list`,

@@ -101,7 +101,7 @@ testOnCall(
         `the queue counts ${count}`,
         async () =>
           (await client.http<{ deadLetters: number }>("GET /v1/topics/t/queues/q")).deadLetters ===
-            count,
+          count,
       );
       assert.equal((await Array.fromAsync(queue.deadLetters())).length, count);
     };

@@ -58,10 +58,12 @@ const PHRASES: ReadonlyMap<string, string> = new Map([
   ["xread", READ],
 ]);
 
-const KCAT_MODES: ReadonlyMap<string, string> = new Map([["-C", READ], ["-G", READ_IN_GROUP], [
-  "-L",
-  "topics",
-], ["-P", PUT]]);
+const KCAT_MODES: ReadonlyMap<string, string> = new Map([
+  ["-C", READ],
+  ["-G", READ_IN_GROUP],
+  ["-L", "topics"],
+  ["-P", PUT],
+]);
 const ADDRESS_FLAGS = ["-b", "--brokers", "-h", "-p", "-s", "--server"];
 
 /**

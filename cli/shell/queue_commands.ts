@@ -248,10 +248,11 @@ function seekCommand(deps: ShellDeps): Command {
         ifSameObject(shown),
       );
       const rows = changes.map((change) => ({ ...change, topic }));
-      printTable(deps, { changes }, {
-        json,
-        table: (_, columns) => changesTable(rows, { columns, isDryRun: dryRun }),
-      });
+      printTable(
+        deps,
+        { changes },
+        { json, table: (_, columns) => changesTable(rows, { columns, isDryRun: dryRun }) },
+      );
       if (!json && !dryRun) printOk(deps.output);
     });
 }

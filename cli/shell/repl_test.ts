@@ -237,10 +237,11 @@ test("AUTH changes the shell's user, and is not saved in the history", async () 
     strictEqual(await new Terminal(add, environment).exitCode(), 0);
     // Without a login, the shell cannot see that the node is ready.
     const prompt = new Terminal("--wait 0s", environment);
-    const steps = [["AUTH alice it's  sesame", "OK"], ["auth alice wrong", "ERR"], [
-      "whoami",
-      "user     alice",
-    ]] as const;
+    const steps = [
+      ["AUTH alice it's  sesame", "OK"],
+      ["auth alice wrong", "ERR"],
+      ["whoami", "user     alice"],
+    ] as const;
     for (const [line, response] of steps) {
       await prompt.shows("walrus> ");
       await prompt.type(`${line}\r`);

@@ -18,8 +18,9 @@ export function printSettings(deps: ShellDeps, { json }: JsonFlag): void {
   }));
   const head = ["setting", "default", "description"];
   const rows = settings.map((each) => [each.name, each.default ?? "-", each.description]);
-  printTable(deps, { settings }, {
-    json,
-    table: (_, columns) => alignedTable(head, rows, { columns }),
-  });
+  printTable(
+    deps,
+    { settings },
+    { json, table: (_, columns) => alignedTable(head, rows, { columns }) },
+  );
 }

@@ -88,9 +88,14 @@ async function trimWithPreview(
   const rows = changes.map((
     { from, partition, to },
   ) => [`${topic}/${partition}`, ...[from, to, to - from].map(grouped)]);
-  printTable(deps, { changes }, {
-    table: (_, columns) => alignedTable(["partition", ...counts], rows, { columns, right: counts }),
-  });
+  printTable(
+    deps,
+    { changes },
+    {
+      table: (_, columns) =>
+        alignedTable(["partition", ...counts], rows, { columns, right: counts }),
+    },
+  );
   for (const warning of warnings) deps.warn(warning);
   if (dryRun) return;
   const count = changes.reduce((sum, { from, to }) => sum + (to - from), 0);

@@ -99,10 +99,11 @@ function usersCommand(deps: ShellDeps): Command {
     if (list.length === 0 && session.isClusterOpen) {
       deps.warn("No users exist, so all clients that can connect have the same access.");
     }
-    printTable(deps, { users: list }, {
-      json,
-      table: (_, columns) => usersTable(list, { columns, session }),
-    });
+    printTable(
+      deps,
+      { users: list },
+      { json, table: (_, columns) => usersTable(list, { columns, session }) },
+    );
   });
 }
 

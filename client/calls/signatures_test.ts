@@ -19,10 +19,10 @@ Deno.test("WalrusClient.connect() rejects wrong arguments, and shows no credenti
 });
 
 Deno.test("partitionOfKey() rejects a string key and a missing count", () =>
-  assertWrongCalls({ partitionOfKey }, [["partitionOfKey", "tea", 3], [
-    "partitionOfKey",
-    Uint8Array.of(1),
-  ]]));
+  assertWrongCalls({ partitionOfKey }, [
+    ["partitionOfKey", "tea", 3],
+    ["partitionOfKey", Uint8Array.of(1)],
+  ]));
 
 Deno.test("WalrusClient rejects wrong arguments, but produces consumed messages and jobs", async () => {
   await using node = await startTestNode();

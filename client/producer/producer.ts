@@ -37,12 +37,11 @@ export interface ProducerInit {
   readonly producerId: string;
   readonly topicId: string;
   readonly hasConnectionQuota: boolean;
-  /** A node of 0.7.0 omits this field and the next three. */
-  readonly isCompacted?: boolean;
-  readonly batchBytesMax?: number | null;
-  readonly retentionMs?: number | null;
+  readonly isCompacted: boolean;
+  readonly batchBytesMax: number | null;
+  readonly retentionMs: number | null;
   /** The partition counts that a compacted topic has had before. */
-  readonly earlierCounts?: readonly number[];
+  readonly earlierCounts: readonly number[];
   readonly partitionCount: number;
   readonly leaders: readonly (number | null)[];
 }
@@ -66,7 +65,7 @@ export function earlierCountsOf(
   { earlierCounts }: ProducerInit,
 ): readonly number[] | null {
   const isTombstone = fields[0] !== null && fields[1] === null;
-  return isTombstone && earlierCounts?.length ? earlierCounts : null;
+  return isTombstone && earlierCounts.length > 0 ? earlierCounts : null;
 }
 
 interface TopicMetadata {

@@ -45,9 +45,12 @@ Deno.test("WalrusClient.http() sends credentials and a body that a standard HTTP
   const login = { user: "ann", password: "a:b" };
   await using client = await WalrusClient.connect(addresses, login);
   const answer = await client.http("POST /v1/topics", { name: "größer" });
-  deepStrictEqual([answer, heard], [{ name: "größer" }, [
-    'POST /v1/topics ann:a:b {"name":"größer"}',
-  ]]);
+  deepStrictEqual(
+    [answer, heard],
+    [{ name: "größer" }, [
+      'POST /v1/topics ann:a:b {"name":"größer"}',
+    ]],
+  );
 });
 
 Deno.test("WalrusClient.http() rejects with the node's errors", async () => {

@@ -102,10 +102,11 @@ async function writeJsonLines(
   const out = new OutputBuffer({ outBytes: (bytes) => append([bytes.slice()]) });
   for await (const messages of pages) {
     for (const message of messages) {
-      writeJsonLine(out, { ...messageOfJson(message), decoded: message.decoded }, {
-        isUtf8,
-        partitionCount,
-      });
+      writeJsonLine(
+        out,
+        { ...messageOfJson(message), decoded: message.decoded },
+        { isUtf8, partitionCount },
+      );
     }
   }
   out.flush();

@@ -28,12 +28,13 @@ export function Toolbar({ onChange, onSearch, partitionCount, view }: ToolbarPro
           label="Partition"
           options={[
             ["", "All partitions"],
-            ...Array.from({ length: partitionCount }, (_, at) =>
-              [`${at}`, `Partition ${at}`] as const),
+            ...Array.from(
+              { length: partitionCount },
+              (_, at) => [`${at}`, `Partition ${at}`] as const,
+            ),
           ]}
           value={`${partition ?? ""}`}
-          onChange={(text) =>
-            onChange({ partition: text === "" ? null : Number(text) })}
+          onChange={(text) => onChange({ partition: text === "" ? null : Number(text) })}
         />
       )}
       <SearchField

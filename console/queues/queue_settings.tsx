@@ -142,10 +142,11 @@ export function NewQueueDialog({ onClose }: { onClose: () => void }): JSX.Elemen
         hint="By default, a new queue delivers all retained messages, unless it shares other settings."
       >
         <Select
-          options={[["", "Default"], ["earliest", "The oldest message"], [
-            "latest",
-            "New messages only",
-          ]]}
+          options={[
+            ["", "Default"],
+            ["earliest", "The oldest message"],
+            ["latest", "New messages only"],
+          ]}
           value={start}
           onChange={setStart}
         />

@@ -200,21 +200,24 @@ type Call = (...args: unknown[]) => unknown;
 
 /** A fake broker that implements every call and records the calls that it receives. */
 function recording(reached: string[], path = ""): Broker {
-  return new Proxy({}, {
-    get: (_, name: string) => {
-      if (name === "isNotServing") return false;
-      if (PARTS.some((part) => part === name)) return recording(reached, `${name}.`);
-      return (visit: unknown) => {
-        reached.push(path + name);
-        if (name === "list" && typeof visit === "function") {
-          return (RESULTS[path + name] as Promise<unknown[]>).then((all) =>
-            all.forEach(visit as Call)
-          );
-        }
-        return RESULTS[path + name] ?? Promise.resolve(null);
-      };
+  return new Proxy(
+    {},
+    {
+      get: (_, name: string) => {
+        if (name === "isNotServing") return false;
+        if (PARTS.some((part) => part === name)) return recording(reached, `${name}.`);
+        return (visit: unknown) => {
+          reached.push(path + name);
+          if (name === "list" && typeof visit === "function") {
+            return (RESULTS[path + name] as Promise<unknown[]>).then((all) =>
+              all.forEach(visit as Call)
+            );
+          }
+          return RESULTS[path + name] ?? Promise.resolve(null);
+        };
+      },
     },
-  }) as Broker;
+  ) as Broker;
 }
 
 function callerWith(acls: readonly AclBinding[], fields: Partial<Caller> = {}): Caller {
@@ -530,10 +533,10 @@ Deno.test("authorizedBroker() requires the read ACL on the topic to show a dead 
     const broker = authorizedBroker(inner, callerWith(acls));
     return (await broker.queues.deadLetters(QUEUE, { from: 0 })).deadLetters[0]!.preview;
   };
-  assert.deepEqual([await previewFor(), await previewFor(aclFor("read", "dlq.a"))], [
-    null,
-    "secret",
-  ]);
+  assert.deepEqual(
+    [await previewFor(), await previewFor(aclFor("read", "dlq.a"))],
+    [null, "secret"],
+  );
 });
 
 Deno.test("authorizedBroker() throttles and charges a call that has no entry in the cost tables", async () => {

@@ -105,10 +105,10 @@ function expiredBefore(
   // Only the manifest in the bucket tells how much of a folded range expires.
   const isPartlyExpired = isFolded(first!) &&
     firstRetained({
-        ...partition,
-        deleteRecordsOffset: 0,
-        segments: [...splitFirst(first), ...later],
-      }, view) > number;
+      ...partition,
+      deleteRecordsOffset: 0,
+      segments: [...splitFirst(first), ...later],
+    }, view) > number;
   return {
     offset: (isPartlyExpired ? later[0] : first)!.baseOffset,
     isUpperBound: isPartlyExpired,

@@ -89,14 +89,17 @@ export async function startReassignment(
   if (isFactorChanged) validateReplicationFactor(metadata.state, topic, replicationFactor);
   const changed = changedAssignments(topic, target);
   if (!isFactorChanged && changed.length === 0) return;
-  await metadata.propose({
-    kind: "reassignTopic",
-    topic: topic.name,
-    topicEpoch: topic.topicEpoch,
-    expectedReassignments: topic.reassignments,
-    replicationFactor,
-    assignments: changed,
-  }, { condition });
+  await metadata.propose(
+    {
+      kind: "reassignTopic",
+      topic: topic.name,
+      topicEpoch: topic.topicEpoch,
+      expectedReassignments: topic.reassignments,
+      replicationFactor,
+      assignments: changed,
+    },
+    { condition },
+  );
 }
 
 /**

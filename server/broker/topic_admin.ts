@@ -224,10 +224,11 @@ export class TopicAdmin implements MirroredTopics {
       });
     }
     const wallMs = Math.max(0, Math.round(clock.wallMs()));
-    await this.#proposeWithinLimits({ ...command, ...copy, kind: "mirrorTopic", wallMs }, {
-      name: topic,
-      owner: "",
-    }, partitions);
+    await this.#proposeWithinLimits(
+      { ...command, ...copy, kind: "mirrorTopic", wallMs },
+      { name: topic, owner: "" },
+      partitions,
+    );
   }
 
   async replaceMirrored(
@@ -609,9 +610,10 @@ export class TopicAdmin implements MirroredTopics {
         logger.log("info", "changing a topic setting", { topic: name, setting, from, to, ...by });
       }
     }
-    await metadata.propose({ kind: "changeSettings", topic: name, topicEpoch, before, settings }, {
-      condition: conditionOn(name, { expected }),
-    });
+    await metadata.propose(
+      { kind: "changeSettings", topic: name, topicEpoch, before, settings },
+      { condition: conditionOn(name, { expected }) },
+    );
     return true;
   }
 }

@@ -249,9 +249,11 @@ Deno.test("TopicAdmin.register() authorizes each change that it makes", async ()
   const { admin } = setUp();
   const authorized: string[] = [];
   const register = (settings: Record<string, string>, partitions = 1) =>
-    admin.register("fresh", { partitions, settings }, {
-      authorize: (operation) => authorized.push(operation),
-    });
+    admin.register(
+      "fresh",
+      { partitions, settings },
+      { authorize: (operation) => authorized.push(operation) },
+    );
   await register({ "retention.ms": "5", "replication.factor": "1" });
   await register({ "retention.ms": "5", "replication.factor": "1" });
   assert.deepEqual(authorized, ["create"]);

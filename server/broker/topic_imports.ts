@@ -222,12 +222,10 @@ export class TopicImports implements ImportApi {
     const { logs } = partition;
     const bytesMax = segmentBytesOf(creation, config.maxSegmentBytes);
     const logsLeft = SEGMENTS_MAX - session.segmentCount;
-    const spans = splitIntoLogs({ bytes, isEnd, offset }, {
-      partition,
-      bytesMax,
-      crc32c,
-      logsLeft,
-    });
+    const spans = splitIntoLogs(
+      { bytes, isEnd, offset },
+      { partition, bytesMax, crc32c, logsLeft },
+    );
     for (const { isNewLog, records, timestampMsMax } of spans) {
       this.#mustFind(id); // the import may have been aborted during the last write
       if (isNewLog) {

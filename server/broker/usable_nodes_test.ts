@@ -14,10 +14,11 @@ Deno.test("UsableNodes includes an unreachable node only if its partitions could
   const state = fake<MetadataState>({
     leads,
     // No failover from node 4 is possible, because it has the only replica.
-    partitions: new Map([["a", lead(3, [1, 2, 3])], ["b", lead(4, [4])], [
-      "c",
-      lead(5, [1, 2, 5]),
-    ]]),
+    partitions: new Map([
+      ["a", lead(3, [1, 2, 3])],
+      ["b", lead(4, [4])],
+      ["c", lead(5, [1, 2, 5])],
+    ]),
   });
   const lost = [3, 4, 6];
   const nodes = new UsableNodes({

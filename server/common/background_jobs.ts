@@ -139,28 +139,31 @@ export class BackgroundJobs {
   readonly #jobs: Map<string, { job: BackgroundJob; history: History }> = new Map();
   readonly metrics: Metrics = [
     // The label is `name`, because Prometheus reserves `job`.
-    defineRowMetrics({ rows: () => this.report, labels: ["name"], unstableLabels: ["name"] }, {
-      walrus_background_job_failing: gauge(
-        "1 if the job is failing persistently or is stalled. Run `walrus cli check` for details.",
-        (job) => job.state !== "ok",
-      ),
-      walrus_background_job_successes_total: counter(
-        "Number of successful attempts of the background job.",
-        (job) => job.successes,
-      ),
-      walrus_background_job_failures_total: counter(
-        "Number of failed attempts of the background job.",
-        (job) => job.failures,
-      ),
-      walrus_background_job_last_success_timestamp_seconds: gauge(
-        "Unix time of the job's last success, or 0 if it has not succeeded since the node started.",
-        (job) => (job.lastSuccessMs ?? 0) / 1000,
-      ),
-      walrus_background_job_last_failure_timestamp_seconds: gauge(
-        "Unix time of the job's last failure, or 0 if it has not failed since the node started.",
-        (job) => (job.lastErrorMs ?? 0) / 1000,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: () => this.report, labels: ["name"], unstableLabels: ["name"] },
+      {
+        walrus_background_job_failing: gauge(
+          "1 if the job is failing persistently or is stalled. Run `walrus cli check` for details.",
+          (job) => job.state !== "ok",
+        ),
+        walrus_background_job_successes_total: counter(
+          "Number of successful attempts of the background job.",
+          (job) => job.successes,
+        ),
+        walrus_background_job_failures_total: counter(
+          "Number of failed attempts of the background job.",
+          (job) => job.failures,
+        ),
+        walrus_background_job_last_success_timestamp_seconds: gauge(
+          "Unix time of the job's last success, or 0 if it has not succeeded since the node started.",
+          (job) => (job.lastSuccessMs ?? 0) / 1000,
+        ),
+        walrus_background_job_last_failure_timestamp_seconds: gauge(
+          "Unix time of the job's last failure, or 0 if it has not failed since the node started.",
+          (job) => (job.lastErrorMs ?? 0) / 1000,
+        ),
+      },
+    ),
   ];
 
   constructor(deps: JobDeps) {

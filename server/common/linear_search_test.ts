@@ -22,9 +22,10 @@ Deno.test("LinearSearch agrees with String.includes(), even across chunks", asyn
 
 Deno.test("LinearSearch reads each byte once, even with a near match at every position", () => {
   let reads = 0;
-  const bytes = new Proxy({ length: 10_000 }, {
-    get: (target, key) => key === "length" ? target.length : (reads++, 1),
-  });
+  const bytes = new Proxy(
+    { length: 10_000 },
+    { get: (target, key) => key === "length" ? target.length : (reads++, 1) },
+  );
   const pattern = new Uint8Array(100).fill(1, 0, 99);
   assert.equal(new LinearSearch(pattern).isIn(bytes as Uint8Array), false);
   assert.equal(reads, 10_000);

@@ -141,24 +141,27 @@ export class MemoryBudget {
     defineMetrics({
       walrus_memory_budget_bytes: gauge("Memory budget (--memory).", () => this.totalBytes),
     }),
-    defineRowMetrics({ rows: () => this.pools, labels: ["pool"], unstableLabels: ["pool"] }, {
-      walrus_memory_pool_limit_bytes: gauge(
-        "Part of the memory budget that is assigned to the component named by the pool label.",
-        (row) => row.limitBytes,
-      ),
-      walrus_memory_pool_used_bytes: gauge(
-        "Memory in use by the component named by the pool label.",
-        (row) => row.usedBytes,
-      ),
-      walrus_memory_pool_waiting_requests: gauge(
-        "Number of requests waiting for memory in the component named by the pool label.",
-        (row) => row.waiting,
-      ),
-      walrus_memory_pool_shortages_total: counter(
-        "Number of times that a full pool delayed a request, shrank a read or ended a long poll early.",
-        (row) => row.shortages,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: () => this.pools, labels: ["pool"], unstableLabels: ["pool"] },
+      {
+        walrus_memory_pool_limit_bytes: gauge(
+          "Part of the memory budget that is assigned to the component named by the pool label.",
+          (row) => row.limitBytes,
+        ),
+        walrus_memory_pool_used_bytes: gauge(
+          "Memory in use by the component named by the pool label.",
+          (row) => row.usedBytes,
+        ),
+        walrus_memory_pool_waiting_requests: gauge(
+          "Number of requests waiting for memory in the component named by the pool label.",
+          (row) => row.waiting,
+        ),
+        walrus_memory_pool_shortages_total: counter(
+          "Number of times that a full pool delayed a request, shrank a read or ended a long poll early.",
+          (row) => row.shortages,
+        ),
+      },
+    ),
   ];
 
   constructor(clock: Clock, totalBytes: number = MEMORY_BYTES_DEFAULT) {

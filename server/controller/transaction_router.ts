@@ -80,9 +80,10 @@ export class TransactionRouter implements TransactionPartitions {
         // Local metadata is stale: it still has an earlier topic with the same name.
         if (segment < end.topicEpoch) return null;
         const request = { ...end, segment };
-        const result = await (leader === routes.nodeId
-          ? endAsLeader(routes, request)
-          : this.#send(leader, request));
+        const result =
+          await (leader === routes.nodeId
+            ? endAsLeader(routes, request)
+            : this.#send(leader, request));
         if (result instanceof Error) {
           throw result;
         }

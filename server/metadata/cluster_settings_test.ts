@@ -68,12 +68,10 @@ Deno.test("A cluster setting returns to its value when the node that differed is
 
 Deno.test("A cluster setting that deletes nothing changes when all nodes agree", () => {
   const { start } = clusterWith("backup.interval.ms", ["2000", "2000"]);
-  assert.deepEqual([start(1, "5000"), start(2, "5000"), start(1, null), start(2, null)], [
-    "2000",
-    "5000",
-    "5000",
-    undefined,
-  ]);
+  assert.deepEqual(
+    [start(1, "5000"), start(2, "5000"), start(1, null), start(2, null)],
+    ["2000", "5000", "5000", undefined],
+  );
 });
 
 Deno.test("Topic defaults reach existing topics, except internal and dead-letter topics, and survive a snapshot", () => {

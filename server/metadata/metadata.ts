@@ -43,15 +43,12 @@ import type { MetadataMachine } from "./machine.ts";
 import type { Outcome } from "./outcome.ts";
 import { type MetadataState, openSegmentOf } from "./state.ts";
 import { PartitionWaiters } from "./partition_waiters.ts";
-import { formatMaxOf, requireFormat } from "./versions.ts";
+import { requireFormat } from "./versions.ts";
 import { type Condition, isBinding, requireCondition } from "./conditions.ts";
 import type { TopicIds } from "./topic_id.ts";
 
 /** Backoff between attempts while Raft has no leader, in milliseconds. */
 const RETRY_MS = 30;
-
-/** A node that supports this metadata version serves `proposeIf`. */
-const CONDITIONS_FORMAT = 7;
 
 /**
  * The response to a forwarded proposal: the command's Raft index and its rejection reason, if any.
@@ -361,14 +358,9 @@ export class Metadata {
     { bytes, condition }: Proposal,
     options: { timeoutMs: number },
   ): Promise<ProposeResponse> {
-    const node = this.state.nodes.get(leader);
-    if (condition !== null && node !== undefined && formatMaxOf(node) >= CONDITIONS_FORMAT) {
-      const request = { base64: bytes.toBase64(), condition };
-      return METADATA_RPC.proposeIf.call(this.#peers, leader, request, options);
-    }
-    // During a rolling upgrade, a leader of the last release checks no condition.
-    if (condition !== null) this.requireLocally(condition, decodeCommand(bytes));
-    return METADATA_RPC.propose.call(this.#peers, leader, bytes, options);
+    if (condition === null) return METADATA_RPC.propose.call(this.#peers, leader, bytes, options);
+    const request = { base64: bytes.toBase64(), condition };
+    return METADATA_RPC.proposeIf.call(this.#peers, leader, request, options);
   }
 }
 

@@ -86,8 +86,8 @@ Deno.test("A raised factor marks only fully replicated segments, and snapshots r
   topic.partitions[0]!.segments[0]!.replicas = state.shared([1, 2]);
   assert.ok(reassign({ replicationFactor: 3 }));
   const { segments } = decodeSnapshot(encodeSnapshot(state)).topics.get("t")!.partitions[0]!;
-  assert.deepEqual(segments.map((each) => [each.count, each.isFactorRaised]), [[5, true], [
-    null,
-    undefined,
-  ]]);
+  assert.deepEqual(segments.map((each) => [each.count, each.isFactorRaised]), [
+    [5, true],
+    [null, undefined],
+  ]);
 });

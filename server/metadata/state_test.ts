@@ -104,11 +104,10 @@ Deno.test("MetadataState.apply() lets a restarted node resume leadership only of
   state.apply({ ...nodes[1], nodeEpoch: "epoch-2b" } as Command, changes);
   assert.equal(openSegmentOf(state.partitions.get("logs")!).leaderNodeEpoch, "epoch-2b");
   assert.equal(openSegmentOf(state.partitions.get("shared")!).leaderNodeEpoch, "epoch-2");
-  assert.deepEqual(changes, [{ kind: "node", id: 2 }, {
-    kind: "partition",
-    partition: "logs",
-    segment: 1,
-  }]);
+  assert.deepEqual(changes, [
+    { kind: "node", id: 2 },
+    { kind: "partition", partition: "logs", segment: 1 },
+  ]);
   assert.equal(state.apply(seal(1, 10, { by: "epoch-2", next: 3 }), []).ok, false);
 });
 

@@ -10,9 +10,10 @@ function registryOf(topics: readonly string[]): MetricRegistry {
   registry.register(undefined, {
     metrics: [
       defineMetrics({ a_total: counter("A.", () => 7), absent: gauge("B.", () => null) }),
-      defineRowMetrics({ rows: () => topics.map((topic) => ({ topic })), labels: ["topic"] }, {
-        up: gauge("C.", () => true),
-      }),
+      defineRowMetrics(
+        { rows: () => topics.map((topic) => ({ topic })), labels: ["topic"] },
+        { up: gauge("C.", () => true) },
+      ),
       defineLatency("d_seconds", {
         help: "D.",
         histogram: () => ({

@@ -36,12 +36,15 @@ export interface MetricDescription extends Pick<Metric<never>, "help" | "type"> 
 export class MetricRegistry {
   readonly #limits: Limit[] = [];
   readonly #groups: MetricGroup[] = [
-    defineRowMetrics({ rows: () => this.limits(), labels: ["limit"], unstableLabels: ["limit"] }, {
-      walrus_limit_usage_ratio: gauge(
-        "Usage of a limit, where 1 means that it is reached. Above 0.5, `walrus cli check` prints the usage and the maximum.",
-        ({ max, used }) => max > 0 ? used / max : 1,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: () => this.limits(), labels: ["limit"], unstableLabels: ["limit"] },
+      {
+        walrus_limit_usage_ratio: gauge(
+          "Usage of a limit, where 1 means that it is reached. Above 0.5, `walrus cli check` prints the usage and the maximum.",
+          ({ max, used }) => max > 0 ? used / max : 1,
+        ),
+      },
+    ),
   ];
 
   /**

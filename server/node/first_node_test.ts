@@ -86,12 +86,16 @@ Deno.test("beforeBootstrap runs only when all nodes report no cluster, and its e
   const parts = { clock, random, logger: silentLogger };
   const [n1, ...otherMembers] = ["n1", "n2", "n3"].map((host): Address => ({ host, port: 6000 }));
   const start = (id: number, disk = new SimDrive(parts).mount()) =>
-    startNode(configOf(id, `n${id}`, id === 1 ? { join: null, otherMembers } : { join: n1! }), {
-      ...parts,
-      disk,
-      network: network.host(`n${id}`),
-      beforeBootstrap: () => Promise.reject(new Error("a backup exists")),
-    }, { signal: end.signal }).then(() => "started", (error) => error.message);
+    startNode(
+      configOf(id, `n${id}`, id === 1 ? { join: null, otherMembers } : { join: n1! }),
+      {
+        ...parts,
+        disk,
+        network: network.host(`n${id}`),
+        beforeBootstrap: () => Promise.reject(new Error("a backup exists")),
+      },
+      { signal: end.signal },
+    ).then(() => "started", (error) => error.message);
   const disk = new SimDrive(parts).mount();
   const first = start(1, disk);
   const second = start(2);

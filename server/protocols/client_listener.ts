@@ -235,12 +235,15 @@ export class ClientListener {
     const rows = () =>
       Object.entries(this.connections).map(([protocol, count]) => ({ protocol, count }));
     return [
-      defineRowMetrics({ rows, labels: ["protocol"] }, {
-        walrus_client_connections: gauge(
-          'Number of open client connections. Labeled protocol="unknown" until a client sends data.',
-          ({ count }) => count,
-        ),
-      }),
+      defineRowMetrics(
+        { rows, labels: ["protocol"] },
+        {
+          walrus_client_connections: gauge(
+            'Number of open client connections. Labeled protocol="unknown" until a client sends data.',
+            ({ count }) => count,
+          ),
+        },
+      ),
       {
         limit: "connections",
         what: "client connections",

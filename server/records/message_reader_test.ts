@@ -21,12 +21,15 @@ interface Stored {
   messages: Omit<Message, "offset">[];
 }
 
-const message = fc.record({
-  timestampMs: fc.integer({ min: 0, max: 2 ** 45 }),
-  key: fc.option(fc.uint8Array({ maxLength: 10 })),
-  value: fc.uint8Array({ maxLength: 50 }),
-  headers: fc.constantFrom([], [{ name: "a", value: new Uint8Array(2) }]),
-}, { noNullPrototype: true });
+const message = fc.record(
+  {
+    timestampMs: fc.integer({ min: 0, max: 2 ** 45 }),
+    key: fc.option(fc.uint8Array({ maxLength: 10 })),
+    value: fc.uint8Array({ maxLength: 50 }),
+    headers: fc.constantFrom([], [{ name: "a", value: new Uint8Array(2) }]),
+  },
+  { noNullPrototype: true },
+);
 const anyStored: fc.Arbitrary<Stored[]> = fc.array(fc.record({
   kind: fc.constantFrom("entry", "text", "batch", "batch", "control", "blank", "corrupt"),
   messages: fc.array(message, { minLength: 1, maxLength: 4 }),
@@ -85,10 +88,12 @@ Deno.test("messagesOf() reads all kinds of messages from any offset, and counts 
     const offset = FIRST_OFFSET + skip;
     const wanted = expected.filter((each) => each.offset >= offset);
     let unreadable = 0;
-    const found = [...messagesOf({ bytes, firstOffset: FIRST_OFFSET }, {
-      offset,
-      onUnreadable: (messages) => unreadable += messages,
-    })];
+    const found = [
+      ...messagesOf(
+        { bytes, firstOffset: FIRST_OFFSET },
+        { offset, onUnreadable: (messages) => unreadable += messages },
+      ),
+    ];
     assert.deepEqual(found, wanted);
     assert.equal(unreadable, corrupt.filter((each) => each >= offset).length);
   }));
@@ -130,10 +135,11 @@ Deno.test("encodeValues() doesn't allocate for messages from text clients", () =
     value: new Uint8Array(9),
     headers: [],
   }));
-  const { bytes } = store([{ kind: "text", messages }, { kind: "control", messages }, {
-    kind: "entry",
-    messages,
-  }]);
+  const { bytes } = store([
+    { kind: "text", messages },
+    { kind: "control", messages },
+    { kind: "entry", messages },
+  ]);
   const limits = { offset: 0, count: 10, maxBytes: 1000 };
   assert.equal(encodeValues({ bytes, firstOffset: 0 }, limits).bytes.buffer, bytes.buffer);
 });

@@ -21,18 +21,22 @@ const CAPTURED_REQUESTS = new URL(
 
 const nullableBytes = fc.option(fc.uint8Array({ maxLength: 200 }));
 const anyMessages: fc.Arbitrary<Message[]> = fc.array(
-  fc.record({
-    offset: fc.nat(1000),
-    timestampMs: fc.integer({ min: -1, max: 2 ** 45 }),
-    key: nullableBytes,
-    value: nullableBytes,
-    headers: fc.array(
-      fc.record({ name: fc.string({ unit: "grapheme" }), value: nullableBytes }, {
-        noNullPrototype: true,
-      }),
-      { maxLength: 3 },
-    ),
-  }, { noNullPrototype: true }),
+  fc.record(
+    {
+      offset: fc.nat(1000),
+      timestampMs: fc.integer({ min: -1, max: 2 ** 45 }),
+      key: nullableBytes,
+      value: nullableBytes,
+      headers: fc.array(
+        fc.record(
+          { name: fc.string({ unit: "grapheme" }), value: nullableBytes },
+          { noNullPrototype: true },
+        ),
+        { maxLength: 3 },
+      ),
+    },
+    { noNullPrototype: true },
+  ),
   { minLength: 1, maxLength: 10 },
 ).chain((messages) =>
   // Up to here, the offsets are gaps.

@@ -23,10 +23,10 @@ async function problemsOf(metrics: Metrics, nodes = [2]): Promise<string[]> {
 
 Deno.test("limitProblems() warns for each node above half of a limit, and reports an exceeded limit as an error", async () => {
   const at = (used: number, severity: Limit["severity"] & string) =>
-    problemsOf([{ limit: "x", what: "x", advice: "", severity, max: 4, use: () => ({ used }) }], [
-      2,
-      3,
-    ]);
+    problemsOf(
+      [{ limit: "x", what: "x", advice: "", severity, max: 4, use: () => ({ used }) }],
+      [2, 3],
+    );
   assert.deepEqual(await at(2, "warning"), []);
   assert.deepEqual(await at(3, "warning"), [
     "warning: node 2 is at 75 % of the limit on x",

@@ -89,10 +89,13 @@ export function placementMetrics(metadata: () => MetadataState, view: PlacementV
     for (const partition of state.partitions.values()) misplaced.add(partition);
     return Object.entries(misplaced.counts).map(([domain, { segments }]) => ({ domain, segments }));
   };
-  return [defineRowMetrics({ rows, labels: ["domain"] }, {
-    walrus_misplaced_segments: gauge(
-      "Segments whose replicas share a failure domain (zone or machine) although a better placement exists.",
-      ({ segments }) => segments,
-    ),
-  })];
+  return [defineRowMetrics(
+    { rows, labels: ["domain"] },
+    {
+      walrus_misplaced_segments: gauge(
+        "Segments whose replicas share a failure domain (zone or machine) although a better placement exists.",
+        ({ segments }) => segments,
+      ),
+    },
+  )];
 }

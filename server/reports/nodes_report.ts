@@ -62,7 +62,12 @@ function roleOf(id: number, raft: RaftStatus): NodeReport["raftRole"] {
 
 /** Declares the metric for the reachability of each peer. */
 export function peerMetrics(others: () => number[], isLive: (node: number) => boolean): Metrics {
-  return [defineRowMetrics({ rows: () => others().map((peer) => ({ peer })), labels: ["peer"] }, {
-    walrus_peer_up: gauge("1 if this node can reach another node.", ({ peer }) => isLive(peer)),
-  })];
+  return [
+    defineRowMetrics(
+      { rows: () => others().map((peer) => ({ peer })), labels: ["peer"] },
+      {
+        walrus_peer_up: gauge("1 if this node can reach another node.", ({ peer }) => isLive(peer)),
+      },
+    ),
+  ];
 }

@@ -25,11 +25,10 @@ Deno.test("stateReport() has details of the newest segments, and counts all of t
   assert.deepEqual([detailed[0], detailed.at(-1)], [SEALED - DETAILED_MAX + 2, SEALED + 1]);
   assert.deepEqual(Object.keys(report.segment_replicas!), Object.keys(segments));
   const { segment_count, under_replicated_segments, lossy_segments } = report;
-  assert.deepEqual([segment_count, under_replicated_segments, lossy_segments], [
-    SEALED + 1,
-    SEALED + 1,
-    1,
-  ]);
+  assert.deepEqual(
+    [segment_count, under_replicated_segments, lossy_segments],
+    [SEALED + 1, SEALED + 1, 1],
+  );
   assert.deepEqual(segments[SEALED], {
     state: "sealed",
     count: 2,

@@ -87,39 +87,48 @@ export function partitionMetrics(
       ([topic, rows]) => ({ topic, rows }),
     );
   return [
-    defineRowMetrics({ rows: led, labels }, {
-      walrus_partition_log_start_offset: gauge("Log start offset.", (row) => row.first_offset),
-      walrus_partition_high_watermark: gauge("High watermark.", (row) => row.next_offset),
-      walrus_partition_shared_cursor_lag_records: gauge(
-        "Records that the text command GET has not returned yet.",
-        // Clients can't read internal topics.
-        (row) =>
-          isInternal(row.topic)
-            ? null
-            : row.next_offset! - Math.max(row.cursor_offset!, row.first_offset),
-      ),
-    }),
-    defineRowMetrics({ rows: ledByTopic, labels: ["topic"] }, {
-      walrus_topic_size_bytes: gauge(
-        "Size of the topic's partitions that this node leads, without replication. Sum it over the nodes.",
-        ({ rows }) => rows.reduce((sum, row) => sum + row.sealed_bytes + row.open_bytes, 0),
-      ),
-    }),
-    defineRowMetrics({ rows: () => isRaftLeader() ? all() : [], labels }, {
-      walrus_partition_segments: gauge("Segments, sealed and open.", (row) => row.segments),
-      walrus_partition_sealed_bytes: gauge("Size of sealed segments.", (row) => row.sealed_bytes),
-      walrus_partition_under_replicated_segments: gauge(
-        "Segments with fewer replicas than the replication factor.",
-        (row) => row.under_replicated_segments,
-      ),
-      walrus_partition_possible_loss_segments: gauge(
-        "Segments that may have lost acknowledged records, as after an unclean leader election.",
-        (row) => row.lossy_segments,
-      ),
-      walrus_partition_offline: gauge(
-        "1 if the partition accepts no writes until its open segment is recovered.",
-        (row) => row.recovering,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: led, labels },
+      {
+        walrus_partition_log_start_offset: gauge("Log start offset.", (row) => row.first_offset),
+        walrus_partition_high_watermark: gauge("High watermark.", (row) => row.next_offset),
+        walrus_partition_shared_cursor_lag_records: gauge(
+          "Records that the text command GET has not returned yet.",
+          // Clients can't read internal topics.
+          (row) =>
+            isInternal(row.topic)
+              ? null
+              : row.next_offset! - Math.max(row.cursor_offset!, row.first_offset),
+        ),
+      },
+    ),
+    defineRowMetrics(
+      { rows: ledByTopic, labels: ["topic"] },
+      {
+        walrus_topic_size_bytes: gauge(
+          "Size of the topic's partitions that this node leads, without replication. Sum it over the nodes.",
+          ({ rows }) => rows.reduce((sum, row) => sum + row.sealed_bytes + row.open_bytes, 0),
+        ),
+      },
+    ),
+    defineRowMetrics(
+      { rows: () => isRaftLeader() ? all() : [], labels },
+      {
+        walrus_partition_segments: gauge("Segments, sealed and open.", (row) => row.segments),
+        walrus_partition_sealed_bytes: gauge("Size of sealed segments.", (row) => row.sealed_bytes),
+        walrus_partition_under_replicated_segments: gauge(
+          "Segments with fewer replicas than the replication factor.",
+          (row) => row.under_replicated_segments,
+        ),
+        walrus_partition_possible_loss_segments: gauge(
+          "Segments that may have lost acknowledged records, as after an unclean leader election.",
+          (row) => row.lossy_segments,
+        ),
+        walrus_partition_offline: gauge(
+          "1 if the partition accepts no writes until its open segment is recovered.",
+          (row) => row.recovering,
+        ),
+      },
+    ),
   ];
 }

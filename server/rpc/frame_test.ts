@@ -33,12 +33,15 @@ function readAll(bytes: Uint8Array, pieces: number[], reader = new FrameReader(s
 }
 
 Deno.test("FrameReader returns the written frames, however the bytes are split", async () => {
-  const frame = fc.record({
-    kind: fc.integer({ min: 1, max: 9 }) as fc.Arbitrary<FrameKind>,
-    method: fc.nat(2 ** 24 - 1),
-    callId: fc.integer({ min: 0, max: 2 ** 32 - 1 }),
-    body: fc.uint8Array({ maxLength: small.maxBodyBytes }),
-  }, { noNullPrototype: true });
+  const frame = fc.record(
+    {
+      kind: fc.integer({ min: 1, max: 9 }) as fc.Arbitrary<FrameKind>,
+      method: fc.nat(2 ** 24 - 1),
+      callId: fc.integer({ min: 0, max: 2 ** 32 - 1 }),
+      body: fc.uint8Array({ maxLength: small.maxBodyBytes }),
+    },
+    { noNullPrototype: true },
+  );
   const pieces = fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1 });
   await fc.assert(fc.property(fc.array(frame), pieces, (frames, sizes) => {
     const bytes = concatBytes(frames.map(({ body, ...header }) => encodeFrame(header, body)));

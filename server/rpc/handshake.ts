@@ -100,7 +100,7 @@ import {
  */
 export const PROTOCOL_VERSION: number = METADATA_FORMAT;
 /** The protocol version of the last release. No earlier release may run beside this build. */
-export const PROTOCOL_VERSION_MIN = 6;
+export const PROTOCOL_VERSION_MIN = 7;
 /** The cluster UUID of a node that belongs to no cluster yet. */
 export const NO_CLUSTER = "00000000-0000-0000-0000-000000000000";
 /** A `welcome` needs no nonce, because its proof covers the nonces of `hello` and `challenge`. */

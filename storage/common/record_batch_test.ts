@@ -93,11 +93,10 @@ Deno.test("splitRecords() splits between any two records and never inside a batc
     const { before, after } = splitRecords(batch, sumOf(first, positionsOf));
     for (const [part, wanted] of [[before, first], [after, rest]] as const) {
       const { bytes, count, entryCount } = build(wanted);
-      assert.deepEqual({ ...part, bytes: [...part.bytes] }, {
-        bytes: [...bytes],
-        count,
-        entryCount,
-      });
+      assert.deepEqual(
+        { ...part, bytes: [...part.bytes] },
+        { bytes: [...bytes], count, entryCount },
+      );
     }
     const next = rest[0];
     if (next === undefined || positionsOf(next) === 1) return;

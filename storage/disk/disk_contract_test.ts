@@ -158,9 +158,10 @@ testDisks("punches a hole that reads as zeroes, and fills it again", async (disk
   await disk.read([read]);
   assert.deepEqual(read.buffer, expected);
   await disk.fillHole(range);
-  await disk.commit([writeOf(file, block, expected.fill(9, block, 2 * block).slice(block))], [
-    file,
-  ]);
+  await disk.commit(
+    [writeOf(file, block, expected.fill(9, block, 2 * block).slice(block))],
+    [file],
+  );
   await disk.read([read]);
   assert.deepEqual([read.got, read.buffer], [3 * block, expected]);
 });

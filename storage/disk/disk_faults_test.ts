@@ -227,10 +227,11 @@ testBackends(
         const expected = isDiskError({ op: "read", code: "Io", file: "bad" });
         const shouldFail = (call: number) => call % 7 === 3;
         for (const at of [0, 1, 2]) {
-          const calls = Array.from({ length: 60 }, (_, call) =>
-            [0, 1, 2].map((i) =>
-              readOf(shouldFail(call) && i === at ? bad : good, 0, 70_000)
-            ));
+          const calls = Array.from(
+            { length: 60 },
+            (_, call) =>
+              [0, 1, 2].map((i) => readOf(shouldFail(call) && i === at ? bad : good, 0, 70_000)),
+          );
           const results = await Promise.allSettled(calls.map((reads) => disk.read(reads)));
           for (const [call, result] of results.entries()) {
             if (shouldFail(call)) {

@@ -95,10 +95,16 @@ Deno.test("CatalogReplay merges adjacent records of a log up to a size limit", (
   // Records of one byte at these positions. The second one is a control record, which has no
   // offset.
   for (
-    const [position, offset] of [[0, 0], [1, 1], [2, 1], [9, 8], [10, 9], [11, 10], [12, 11], [
-      13,
-      12,
-    ]]
+    const [position, offset] of [
+      [0, 0],
+      [1, 1],
+      [2, 1],
+      [9, 8],
+      [10, 9],
+      [11, 10],
+      [12, 11],
+      [13, 12],
+    ]
   ) {
     const isControl = position === 1;
     const packed = new Uint8Array([1, 0, 0, isControl ? 0x80 : 0, position!]);

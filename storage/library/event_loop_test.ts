@@ -59,9 +59,10 @@ for (const disableUring of [false, true]) {
         return disk.commit(writes, files);
       };
       const world = { clock: new RealClock(), random: new RealRandom(), logger: silentLogger };
-      await using log = await Walrus.openIn({ ...world, disk: withMethods(disk, { commit }) }, {
-        fsync: { ms: 10 },
-      });
+      await using log = await Walrus.openIn(
+        { ...world, disk: withMethods(disk, { commit }) },
+        { fsync: { ms: 10 } },
+      );
       await log.appendForTopic("t", "first");
       syncs = 0;
       await longestRunOf(() => log.appendForTopic("t", "x"));

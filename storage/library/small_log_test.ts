@@ -54,10 +54,12 @@ async function commitAll(walrus: Walrus): Promise<void> {
 
 Deno.test("A log drains after repeated restarts on a full disk", async () => {
   for (
-    const [sizeMib, entryBytes] of [[3.5, 300_000], [5, 30_000], [16, 100_000], [
-      20,
-      30_000,
-    ]] as const
+    const [sizeMib, entryBytes] of [
+      [3.5, 300_000],
+      [5, 30_000],
+      [16, 100_000],
+      [20, 30_000],
+    ] as const
   ) {
     const drive = newDrive({ capacityBytes: sizeMib * MIB });
     let walrus = await openWalrusOn(drive);

@@ -83,12 +83,16 @@ function cursorAt(frames: LocatedFrames, deps: FrameReaderDeps): ExtentCursor {
     usedBytes: endLocation,
     lastControl: -1,
   });
-  return new ExtentCursor(extent, { disk: { read }, key: { crc: deps.crc32c, salt } }, {
-    logId,
-    at,
-    location,
-    endLocation,
-    window,
-    windowBytes: Math.max(window.length, FRAME_HEADER_BYTES),
-  });
+  return new ExtentCursor(
+    extent,
+    { disk: { read }, key: { crc: deps.crc32c, salt } },
+    {
+      logId,
+      at,
+      location,
+      endLocation,
+      window,
+      windowBytes: Math.max(window.length, FRAME_HEADER_BYTES),
+    },
+  );
 }

@@ -41,9 +41,11 @@ export async function rewriteLostFooters(
     isReadOnly: true,
   });
   const { heldExtents, image: { logs, salt, storeId }, missing, report } = recovered;
-  const sizes = requiredSizesOf([...logs, { extents: heldExtents }, {
-    extents: checkpoint.cold.ranges(),
-  }]);
+  const sizes = requiredSizesOf([
+    ...logs,
+    { extents: heldExtents },
+    { extents: checkpoint.cold.ranges() },
+  ]);
   const lost = [...files.all()].filter((file) => {
     const endBytes = sizes.get(file.number) ?? Infinity;
     const isRejected = !isOwn(file, storeId) || file.sizeBytes < endBytes;

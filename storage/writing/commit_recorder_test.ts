@@ -27,12 +27,15 @@ async function recordsOf(steps: Step[]): Promise<string[]> {
   });
   const epoch = { number: 0, nextGeneration: 1 };
   const checkpointWriter = { sequence: 0 };
-  const recorder = new CommitRecorder({ clock, disk, epoch, key }, {
-    journal: { extentsSyncedPosition: 0, laidOut: { position: 0, offset: 0, payload: 0 } },
-    lastCommitFile: null,
-    checkpointWriter,
-    requestCycle: () => {},
-  });
+  const recorder = new CommitRecorder(
+    { clock, disk, epoch, key },
+    {
+      journal: { extentsSyncedPosition: 0, laidOut: { position: 0, offset: 0, payload: 0 } },
+      lastCommitFile: null,
+      checkpointWriter,
+      requestCycle: () => {},
+    },
+  );
   const run = async (step: Step) => {
     if (typeof step === "number") {
       await sleep(clock, step);

@@ -25,10 +25,10 @@ function setUp(headroomBytes: number) {
   const settle = <T>(work: Promise<T>) => clock.settle(work);
   const open = () =>
     settle(
-      openLogStore({ disk: drive.mount(), clock, random }, {
-        limits: TINY_LIMITS,
-        reserve: RESERVE,
-      }),
+      openLogStore(
+        { disk: drive.mount(), clock, random },
+        { limits: TINY_LIMITS, reserve: RESERVE },
+      ),
     );
   return { clock, drive, open, settle };
 }
@@ -337,14 +337,17 @@ Deno.test("Reserve.rejection() withholds no space that an undo takes back", asyn
   const revocable = files.allocateOutside(MIB, [])!;
   files.release(revocable);
   const disk = new SimDrive({ clock, random: new SeededRandom(1), capacityBytes: 0 }).mount();
-  const reserve = new Reserve({
-    clock,
-    disk,
-    files,
-    limits: DEFAULT_LIMITS,
-    logger: silentLogger,
-    placer: { revocableRanges: () => [revocable] },
-  }, { ...RESERVE, growsWithStore: true });
+  const reserve = new Reserve(
+    {
+      clock,
+      disk,
+      files,
+      limits: DEFAULT_LIMITS,
+      logger: silentLogger,
+      placer: { revocableRanges: () => [revocable] },
+    },
+    { ...RESERVE, growsWithStore: true },
+  );
   const { freeBytes } = files;
   assert.equal(reserve.rejection("other", batchOf(record)), null);
   assert(files.freeBytes < freeBytes, "a range stands in for the file");

@@ -45,10 +45,13 @@ async function setUp(config: Partial<ClientCertificateConfig> = {}) {
     },
   };
   const { address, node } = stack.use(
-    await startTestNode({
-      clientCertificates: { field: "subject", isRequired: false, ...config },
-      passwords: new Passwords(["sesame"]),
-    }, { dataDir: folder, logger, network }),
+    await startTestNode(
+      {
+        clientCertificates: { field: "subject", isRequired: false, ...config },
+        passwords: new Passwords(["sesame"]),
+      },
+      { dataDir: folder, logger, network },
+    ),
   );
   /** Returns OpenSSL's output until the node closes the connection. */
   const open = (client: Client | null, input: string, flags: string[] = []) => {
@@ -222,9 +225,10 @@ test("namesIn() returns the names as Kafka does", async () => {
   assert.deepEqual(namesIn(raw, "subject"), [
     "1.2.840.113549.1.9.1=#1603614062,CN=\\ a\\=b,O=Müller\\, Söhne \\+ Co,DC=org",
   ]);
-  assert.deepEqual([namesIn(raw, "cn"), namesIn(raw, "uri")], [[" a=b"], [
-    "spiffe://shop/billing",
-  ]]);
+  assert.deepEqual(
+    [namesIn(raw, "cn"), namesIn(raw, "uri")],
+    [[" a=b"], ["spiffe://shop/billing"]],
+  );
 });
 
 test("An unsupported certificate is refused with its reason, and the advice works", async () => {

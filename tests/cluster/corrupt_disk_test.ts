@@ -154,7 +154,7 @@ Deno.test("The scrub detects and repairs bit flips in segments that no client re
       "the replicas are repaired",
       () =>
         running.logOf(3).filter((line) => line.includes("replacing a corrupt replica")).length ===
-          2,
+        2,
     );
     await third.stop({ timeoutMs: STOP_TIMEOUT_MS });
     assert.deepEqual(await verify(third), { code: 0, bad: [] });

@@ -177,9 +177,11 @@ for (let format = METADATA_FORMAT_MIN; format <= PROTOCOL_VERSION_MIN; format++)
                 await load.roll(root, [node]);
                 // The operator upgrades the CLI last.
                 const args = ["cli", "--addr", node.clientAddress, "check", "--within", "120s"];
-                const { code, error, out } = await walrus(args, {}, {
-                  script: `${release}/main.ts`,
-                });
+                const { code, error, out } = await walrus(
+                  args,
+                  {},
+                  { script: `${release}/main.ts` },
+                );
                 assert.equal(code, 0, out + error);
               }
             }

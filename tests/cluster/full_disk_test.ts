@@ -71,16 +71,16 @@ Deno.test({
         const { history, load } = await loadTopics(ports, ["full"], { valueBytes: 8000 });
         await untilAcknowledged(history, ACKNOWLEDGED);
         const ballast = await fillDisk(dataDir);
-        await until("the node notices", () =>
-          running.logOf(3).some((line) => /full|space/i.test(line)));
+        await until(
+          "the node notices",
+          () => running.logOf(3).some((line) => /full|space/i.test(line)),
+        );
         await untilAcknowledged(history, 2 * ACKNOWLEDGED);
         await Deno.remove(ballast);
         const { current_segment: then } = await stateOf(ports[0]!, "full");
         await until("the node leads a new segment", async () => {
           const { segment_leaders: leaders } = await stateOf(ports[0]!, "full");
-          return Object.entries(leaders).some(([number, id]) =>
-            id === 3 && Number(number) > then
-          );
+          return Object.entries(leaders).some(([number, id]) => id === 3 && Number(number) > then);
         });
         await untilAcknowledged(history, ACKNOWLEDGED);
         await load.stop();

@@ -203,10 +203,10 @@ Deno.test("Every node serves group queries and requests from non-members", async
         groupId: other,
         topics: topicsWith({}),
       });
-      assert.deepEqual([forgotten.errorCode, forgotten.topics[0]!.partitions[0]!.errorCode], [
-        0,
-        0,
-      ]);
+      assert.deepEqual(
+        [forgotten.errorCode, forgotten.topics[0]!.partitions[0]!.errorCode],
+        [0, 0],
+      );
     }
     await commit(nodes[0]!, 1);
     const { groups } = await everywhere((node) =>

@@ -221,17 +221,16 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
       const path = "/v1/topics/strict/messages";
       await ask(one, "/v1/topics", { body: { name: "strict", partitions: 2, settings } });
       const post = async (fields: object) => {
-        const body = [{ partition: 0, key: "k", value: "a" }, {
-          partition: 1,
-          value: "b",
-          ...fields,
-        }];
+        const body = [
+          { partition: 0, key: "k", value: "a" },
+          { partition: 1, value: "b", ...fields },
+        ];
         return (await ask(one, path, { body })).status;
       };
-      assert.deepEqual([
-        await post({ key: "k", timestamp: "2999-01-01T00:00:00Z" }),
-        await post({}),
-      ], [400, 409]);
+      assert.deepEqual(
+        [await post({ key: "k", timestamp: "2999-01-01T00:00:00Z" }), await post({})],
+        [400, 409],
+      );
       assert.deepEqual((await ask<MessagePage>(one, path)).json.messages, []);
     });
   });

@@ -113,10 +113,10 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
     await step(
       "If one partition rejects the write, no message or offset is committed",
       async () => {
-        const messages = [{ topic: "stock", value: "x" }, {
-          topic: "tiny",
-          value: "x".repeat(500),
-        }];
+        const messages = [
+          { topic: "stock", value: "x" },
+          { topic: "tiny", value: "x".repeat(500) },
+        ];
         const { json, status } = await post(one, { messages, group: moving("billing", 1, 2) });
         assert.deepEqual([status, json.code], [413, "tooLarge"]);
         await client.put("stock", "behind");

@@ -46,9 +46,8 @@ export class MirrorOperator {
       const { problems, topics } = await this.status();
       const { partitions, stoppedPartitions } = topics.find(({ name }) => name === topic)!;
       assert.equal(stoppedPartitions, partitions, JSON.stringify(problems));
-      advice = problems.find(({ kind, text }) =>
-        kind === "stopped" && text.includes(topic)
-      )!.advice;
+      advice =
+        problems.find(({ kind, text }) => kind === "stopped" && text.includes(topic))!.advice;
       return true;
     });
     return /walrus cli (mirror .+)$/.exec(advice)?.[1] ?? assert.fail(advice);

@@ -142,8 +142,10 @@ Deno.test({
         return JSON.parse(text);
       };
       const register = async (name: string) => {
-        await until("Karapace has a primary", async () =>
-          (await call("master_available")).master_available);
+        await until(
+          "Karapace has a primary",
+          async () => (await call("master_available")).master_available,
+        );
         const body = JSON.stringify({ schema: JSON.stringify({ type: "fixed", name, size: 1 }) });
         return (await call(`subjects/${name}/versions`, { method: "POST", body })).id;
       };

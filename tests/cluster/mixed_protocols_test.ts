@@ -49,9 +49,9 @@ Deno.test("Text clients read compressed batches from Kafka clients, and Kafka cl
     kafka.close();
     const [message] = readMessages(records!);
     assert.equal(new TextDecoder().decode(message!.value!), "text");
-    assert.deepEqual([message!.offset, message!.timestampMs], [
-      text.offset,
-      text.timestampMs ?? -1,
-    ]);
+    assert.deepEqual(
+      [message!.offset, message!.timestampMs],
+      [text.offset, text.timestampMs ?? -1],
+    );
   });
 });

@@ -30,8 +30,7 @@ const WAYS: readonly {
     program: "nginx",
     title: "nginx and X-Forwarded-For",
     isHttp: true,
-    settings: (port, node) =>
-      `server { listen ${port}; location / { proxy_pass http://${node};
+    settings: (port, node) => `server { listen ${port}; location / { proxy_pass http://${node};
         proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for; } }`,
   },
 ];

@@ -99,13 +99,14 @@ Deno.test("A followed log is shipped once, through rotations and kills", () =>
         fs.appendFileSync(log, Array.from({ length: 100 }, () => `${count++}\n`).join(""));
       };
       const shipped = () =>
-        until("the lines are stored", async () =>
-          (await client.offsets("t"))[0]!.lastStableOffset >= count);
+        until(
+          "the lines are stored",
+          async () => (await client.offsets("t"))[0]!.lastStableOffset >= count,
+        );
       const start = () =>
         startCommand(`cli --addr ${addresses} put t -F -f ${log}`, { XDG_STATE_HOME: folder });
       let rotations = 0;
-      const rename = () =>
-        fs.renameSync(log, `${log}.${++rotations}`);
+      const rename = () => fs.renameSync(log, `${log}.${++rotations}`);
       const copy = () => {
         fs.copyFileSync(log, `${log}.${++rotations}`);
         fs.truncateSync(log);
@@ -121,12 +122,13 @@ Deno.test("A followed log is shipped once, through rotations and kills", () =>
       await shipped();
       run.child.kill("SIGTERM");
       assert.equal(await run.code, 0, run.text);
-      const values = await Array.fromAsync(client.tail("t", { follow: false }), (each) =>
-        Number(each.text()));
+      const values = await Array.fromAsync(
+        client.tail("t", { follow: false }),
+        (each) => Number(each.text()),
+      );
       assert.deepEqual(
         values,
-        Array.from({ length: count }, (_, at) =>
-          at),
+        Array.from({ length: count }, (_, at) => at),
       );
     }, { nodes: 1 })
   ));
@@ -252,8 +254,10 @@ Deno.test("A finished load of a file isn't resumed from the progress of an idle 
       const put = (words: string) =>
         startCommand(`cli --addr ${addresses} put t ${words}`, { XDG_STATE_HOME: folder });
       const idle = put("-");
-      await until("put has started", () =>
-        fs.globSync(`${folder}/**/*.jsonl`).some((path) => fs.statSync(path).size > 0));
+      await until(
+        "put has started",
+        () => fs.globSync(`${folder}/**/*.jsonl`).some((path) => fs.statSync(path).size > 0),
+      );
       idle.child.kill("SIGKILL");
       await idle.code;
       fs.writeFileSync(`${folder}/input`, "a\n");

@@ -45,12 +45,10 @@ Deno.test("client.queue() accepts jobs, and releases failed jobs", async () => {
     const numbers = () => client.http<QueueDetails>(`GET ${PATH}`);
     await until("it has its dead letter", async () => (await numbers()).deadLetters === 1);
     const { deadTotal, retriedTotal, acquired, available } = await numbers();
-    assert.deepEqual({ deadTotal, retriedTotal, acquired, available }, {
-      deadTotal: 1,
-      retriedTotal: 1,
-      acquired: 0,
-      available: 0,
-    });
+    assert.deepEqual(
+      { deadTotal, retriedTotal, acquired, available },
+      { deadTotal: 1, retriedTotal: 1, acquired: 0, available: 0 },
+    );
     await client.produce("mails", ["one more"]);
     const [{ receipt }] = (await client.http<Jobs>(`POST ${PATH}/acquire`)).jobs as [
       Jobs["jobs"][0],

@@ -187,10 +187,10 @@ Deno.test("A node with a schema registry", ({ step }) =>
           2,
         );
         const named = registry.add("shop.Name", '"string"');
-        await client.produce("times", [{ key: named(4, 97, 98), value: "eight bytes" }, {
-          key: named(6, 97, 98, 99),
-          value: "found",
-        }]);
+        await client.produce("times", [
+          { key: named(4, 97, 98), value: "eight bytes" },
+          { key: named(6, 97, 98, 99), value: "found" },
+        ]);
         assert.equal(await cli('lookup times "abc"'), "found\n");
       });
 

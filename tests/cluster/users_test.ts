@@ -63,10 +63,10 @@ Deno.test("Authentication is enabled on an open cluster without downtime, and th
       const lines = (await Deno.readTextFile(auditLog)).trimEnd().split("\n")
         .map((line) => JSON.parse(line));
       const logins = lines.filter(({ message }) => message === "log in");
-      assert.deepEqual([...new Set(logins.map(({ result, user }) => `${user} ${result}`))], [
-        "@local success",
-        "billing success",
-      ]);
+      assert.deepEqual(
+        [...new Set(logins.map(({ result, user }) => `${user} ${result}`))],
+        ["@local success", "billing success"],
+      );
       const changes = lines.filter((line) => !logins.includes(line));
       assert.deepEqual(
         changes.map(({ message, resource, result, user }) => [user, message, resource, result]),

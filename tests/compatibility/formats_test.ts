@@ -17,11 +17,8 @@ const advice =
 /** The codecs of earlier releases that served only an RPC that is gone. Nothing stores those. */
 const REMOVED_RPC_CODECS = /^RPC health\.probe |health_calls\.ts PROBE_FIELDS/;
 
-/** The new actions need metadata version 7, and the caller of `purge` accepts both results. */
-const WIDENED = new Set([
-  'queues.decide request/args/1 was "reject" | "release", and is "cancel" | "reject" | "release" | "run"',
-  "queues.purge response/result was void, and is number",
-]);
+/** The last release serves this RPC, but only its predecessor has called it. */
+const UNCALLED_RPC = /queues\.countPurged\b/;
 
 const versions = frozenVersions();
 const last = versions.at(-1)!;
@@ -57,8 +54,8 @@ Deno.test("RPCs and stored JSON keep the ids, encodings and shapes of the last r
     const { methods } = await declarationsAt(frozen.format);
     return [
       ...differences("RPC", { frozen: frozen.methods, current: methods }),
-      ...shapeChanges(frozen.shapes, jsonShapes(methods)).filter((line) => !WIDENED.has(line)),
-    ];
+      ...shapeChanges(frozen.shapes, jsonShapes(methods)),
+    ].filter((line) => !UNCALLED_RPC.test(line));
   }));
 
 Deno.test("A new command, record kind or enum value needs a new metadata version", () =>
@@ -116,10 +113,11 @@ Deno.test("shapeChanges() accepts only new RPCs and new optional fields", () => 
   const added = { n: ["string"], "m/b": ["object", "undefined"], "m/b/c": ["number"] };
   assert.deepEqual(shapeChanges(before, { ...before, ...added }), []);
   for (
-    const after of [{ m: before.m }, { ...before, "m/a": ["string"] }, {
-      ...before,
-      "m/b": ["number"],
-    }]
+    const after of [
+      { m: before.m },
+      { ...before, "m/a": ["string"] },
+      { ...before, "m/b": ["number"] },
+    ]
   ) {
     assert.equal(shapeChanges(before, after).length, 1);
   }

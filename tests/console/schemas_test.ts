@@ -50,8 +50,10 @@ Deno.test({
         const addresses = node!.clientAddress;
         const url = `http://${addresses}/`;
         await using _karapace = startKarapace({ addresses }, port);
-        await until("Karapace has a primary", async () =>
-          (await (await fetch(`${registry}/master_available`)).json()).master_available);
+        await until(
+          "Karapace has a primary",
+          async () => (await (await fetch(`${registry}/master_available`)).json()).master_available,
+        );
         const python = (step: string) =>
           run(
             `${folder}/bin/python`,
@@ -75,9 +77,7 @@ Deno.test({
         const read = await python("read");
         assert.equal(read.match(/9007199254740993.*Riga/g)?.length, 3, read);
         assert.match(read, /Decimal\('0.10'\).*2026, 1, 1, 0, 0, 0, 1,/);
-        await withBrowser((browser) =>
-          useConsole(browser, url)
-        );
+        await withBrowser((browser) => useConsole(browser, url));
       }, { nodes: 1 });
     }),
 });

@@ -29,9 +29,9 @@ Deno.test({
       const { partitions, retriedTotal } = await client.http<QueueDetails>(
         "GET /v1/topics/mails/queues/browser",
       );
-      assert.deepEqual({ retriedTotal, startOffset: partitions[0]!.startOffset }, {
-        retriedTotal: 2,
-        startOffset: 2,
-      });
+      assert.deepEqual(
+        { retriedTotal, startOffset: partitions[0]!.startOffset },
+        { retriedTotal: 2, startOffset: 2 },
+      );
     }, { nodes: 1 }),
 });

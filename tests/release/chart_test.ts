@@ -56,10 +56,10 @@ const OTHER = {
   persistence: { size: "1Ti", storageClass: "fast" },
   podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
   imagePullSecrets: [{ name: "registry" }],
-  extraEnv: [{ name: "AWS_CA_BUNDLE", value: "/ca/ca.crt" }, {
-    name: "WALRUS_RAFT_HOST",
-    value: "0.0.0.0",
-  }],
+  extraEnv: [
+    { name: "AWS_CA_BUNDLE", value: "/ca/ca.crt" },
+    { name: "WALRUS_RAFT_HOST", value: "0.0.0.0" },
+  ],
   extraVolumes: [{ name: "ca", configMap: { name: "ca" } }],
   extraVolumeMounts: [{ name: "ca", mountPath: "/ca" }],
   podLabels: { team: "a" },
@@ -343,7 +343,7 @@ Deno.test("The page's command applies a corrected value to pods that were never 
         `the pods have ${urls}`,
         async () =>
           await kubectl(`get pods -o jsonpath='{..env[?(@.name=="WALRUS_BUCKET")].value}'`) ===
-            urls,
+          urls,
       );
     await apply("s3://old");
     await podsHave("s3://old s3://old s3://old");
@@ -412,7 +412,7 @@ Deno.test("Nodes with the chart's variables join, pass their probes, and accept 
         "the account logs in",
         async () =>
           await userOf("--audience=walrus.logs.svc") ===
-            "k8s:system:serviceaccount:default:billing",
+          "k8s:system:serviceaccount:default:billing",
       );
       await assert.rejects(userOf(""), /audience/);
     }

@@ -228,8 +228,9 @@ export const PARTS: Readonly<Record<string, Part>> = {
   release: {
     summary: "the archives, packages and container image of a release",
     whyNot: () => whyNotRoot() ?? whyNotInstalled(...CONTAINER_PROGRAMS),
-    phases:
-      () => [oneByOne(RELEASE, ...releaseSteps("archives", "packages", "image", "reproducible"))],
+    phases: () => [
+      oneByOne(RELEASE, ...releaseSteps("archives", "packages", "image", "reproducible")),
+    ],
   },
   deployment: {
     summary: "the .deb with systemd, the Helm chart, the Dockerfile and the GitHub workflows",

@@ -111,10 +111,11 @@ export function drawShape(
     valueBytesMax: random.pick([16, 40, 400]),
     thinkMsMax: random.pick([15, 45, 100]),
     latencyMs: slow ? { min: 0.2, max: 12 } : { min: 0.05, max: 0.6 },
-    diskLatencyMs: random.pick([{ min: 0.05, max: 0.4 }, { min: 0.1, max: 3 }, {
-      min: 0.5,
-      max: 6,
-    }]),
+    diskLatencyMs: random.pick([
+      { min: 0.05, max: 0.4 },
+      { min: 0.1, max: 3 },
+      { min: 0.5, max: 6 },
+    ]),
     clockRates: Array.from({ length: nodes }, () => random.between(0.95, 1.05)),
     faults: USUAL_FAULTS,
     restartMsMax: random.pick([100, 3000, 3000]),

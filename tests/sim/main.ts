@@ -140,11 +140,10 @@ interface Outcome {
 }
 
 async function runInProcesses(): Promise<Outcome> {
-  const report = await runSeedsInParallel({ from, to, scenario }, {
-    workers,
-    twice: values.twice,
-    onFailure: show,
-  });
+  const report = await runSeedsInParallel(
+    { from, to, scenario },
+    { workers, twice: values.twice, onFailure: show },
+  );
   const failed = report.failures.map(({ seed }) => seed).sort((a, b) => a - b);
   return { ...report, failed };
 }

@@ -108,10 +108,10 @@ function authoritiesOf({ authorities, verifiesHost }: TlsOptions): readonly stri
       "this process has downloaded its dependencies, and must verify host names: restart it",
     );
   }
-  const usable = isDefault
-    ? defaultAuthorities()
-    : usableAuthorities.getOrInsertComputed(authorities, () =>
-      certificatesIn(authorities).map(String));
+  const usable = isDefault ? defaultAuthorities() : usableAuthorities.getOrInsertComputed(
+    authorities,
+    () => certificatesIn(authorities).map(String),
+  );
   // Without a CA, the runtime may panic.
   if (usable.some((pem) => pem.includes("BEGIN CERTIFICATE"))) return usable;
   throw new Error('no CA is trusted: specify a PEM file with a valid "BEGIN CERTIFICATE" block');

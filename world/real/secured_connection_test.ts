@@ -206,10 +206,10 @@ test("RealNetwork with TLS responds to plain HTTP with a hint to use HTTPS", asy
       assert.rejects(server!.read(new Uint8Array(1)), /does not use TLS/)
     );
     const response = await fetch(`http://${host}:${port}/`);
-    assert.deepEqual([response.status, await response.text()], [
-      400,
-      "This port requires TLS: use https://\n",
-    ]);
+    assert.deepEqual(
+      [response.status, await response.text()],
+      [400, "This port requires TLS: use https://\n"],
+    );
     await refusing;
     listener.close();
   });

@@ -12,22 +12,28 @@ import { MEMORY, MESSAGE_BYTES, metered, named, type Row, type Turn } from "../r
 /** Runs `walrus bench`, and records its rate, its latencies and the servers' CPU time. */
 async function generate(turn: Turn, name: string, plan: Partial<BenchPlan>): Promise<void> {
   const keep = (of: string, value: number) => turn.keep(named(name, of), value);
-  const { mib, result, us } = await metered(turn, () =>
-    runBench({
-      kind: "put",
-      batch: null,
-      addresses: turn.server.ports.map((port) => ({ host: "127.0.0.1", port })),
-      connections: 64,
-      depth: 1,
-      sizeBytes: MESSAGE_BYTES,
-      seconds: turn.seconds,
-      warmUpSeconds: 0,
-      topics: 1,
-      topicPrefix: "appends",
-      ratePerSecond: null,
-      withTails: false,
-      ...plan,
-    }, { clock: new RealClock(), network: new RealNetwork() }));
+  const { mib, result, us } = await metered(
+    turn,
+    () =>
+      runBench(
+        {
+          kind: "put",
+          batch: null,
+          addresses: turn.server.ports.map((port) => ({ host: "127.0.0.1", port })),
+          connections: 64,
+          depth: 1,
+          sizeBytes: MESSAGE_BYTES,
+          seconds: turn.seconds,
+          warmUpSeconds: 0,
+          topics: 1,
+          topicPrefix: "appends",
+          ratePerSecond: null,
+          withTails: false,
+          ...plan,
+        },
+        { clock: new RealClock(), network: new RealNetwork() },
+      ),
+  );
   keep("messages/s", result.messages_per_second);
   keep("p50 ms", result.latency_ms.p50);
   keep("p99 ms", result.latency_ms.p99);

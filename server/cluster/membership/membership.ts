@@ -175,10 +175,10 @@ export class Membership {
     const isSafe = () =>
       [...staying, ...promote].every((id) => this.#mayVote(id) && this.#isLive(id));
     if (demote.length > 0 && isSafe()) {
-      await raft.replaceVoters({ promote, demote }, {
-        timeoutMs: CHANGE_TIMEOUT_MS,
-        isWanted: isSafe,
-      });
+      await raft.replaceVoters(
+        { promote, demote },
+        { timeoutMs: CHANGE_TIMEOUT_MS, isWanted: isSafe },
+      );
       return logger.log("info", "changed the voters to spread them across zones", {
         promoted: promote.join(),
         demoted: demote.join(),

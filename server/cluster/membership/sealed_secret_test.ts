@@ -38,12 +38,10 @@ Deno.test("openRotation() decrypts a newer secret only for its recipients", () =
   const rotation = rotationTo("s2", ["s1", "s0"]);
   const open = (generation: number, key: string) =>
     openRotation(rotation, { generation, secret: `s${generation}`, privateKeys: [key] });
-  assert.deepEqual([open(0, member), open(1, member), open(2, member), open(1, removed)], [
-    "s2",
-    "s2",
-    null,
-    null,
-  ]);
+  assert.deepEqual(
+    [open(0, member), open(1, member), open(2, member), open(1, removed)],
+    ["s2", "s2", null, null],
+  );
 });
 
 Deno.test("openRotation() rejects a rotation forged with an earlier secret", () => {

@@ -60,9 +60,8 @@ export function placeReplicas(
   let allowed = available;
   for (const id of storing.filter((each) => !available.includes(each))) {
     const wider = placeOnAvailable(leader, { ...candidates, available: [...allowed, id] }, key);
-    const hasQuorum = wider.filter((each) =>
-      available.includes(each)
-    ).length >= majorityOf(wider.length);
+    const hasQuorum =
+      wider.filter((each) => available.includes(each)).length >= majorityOf(wider.length);
     if (!hasQuorum || topology.mostInOneZone(wider) >= topology.mostInOneZone(replicas)) continue;
     replicas = wider;
     allowed = [...allowed, id];

@@ -90,40 +90,46 @@ export class Repair {
   #isRemoving = false;
   #isStopped = false;
   readonly metrics: Metrics = [
-    defineRowMetrics({ rows: () => [this.progress] }, {
-      walrus_repairs_in_progress: gauge(
-        "Replica copies and deletions in progress in the cluster. Reported by the Raft leader.",
-        () => this.#running.size,
-      ),
-      walrus_repair_copied_replicas_total: counter(
-        "Segment replicas copied by repair or rebalancing.",
-        (p) => p.copied,
-      ),
-      walrus_repair_deleted_replicas_total: counter(
-        "Excess segment replicas deleted by repair or rebalancing.",
-        (p) => p.dropped,
-      ),
-      walrus_repair_failures_total: counter(
-        "Failed attempts to copy or delete a segment replica. They are retried.",
-        (p) => p.failed,
-      ),
-    }),
-    defineRowMetrics({ rows: () => [this.rebalance] }, {
-      walrus_replica_moves_in_progress: gauge("Segment replicas being moved.", (r) => r.running),
-      walrus_replica_moves_pending: gauge(
-        "Planned replica moves that have not started.",
-        (r) => r.planned,
-      ),
-      walrus_replica_moves_total: counter("Replicas moved to another node.", (r) => r.moved),
-      walrus_replica_moved_bytes_total: counter(
-        "Bytes copied for replica moves.",
-        (r) => r.movedBytes,
-      ),
-      walrus_disk_imbalance_ratio: gauge(
-        "Disk usage imbalance: 1 - (usage of the emptiest node / usage of the fullest node).",
-        (r) => r.imbalance,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: () => [this.progress] },
+      {
+        walrus_repairs_in_progress: gauge(
+          "Replica copies and deletions in progress in the cluster. Reported by the Raft leader.",
+          () => this.#running.size,
+        ),
+        walrus_repair_copied_replicas_total: counter(
+          "Segment replicas copied by repair or rebalancing.",
+          (p) => p.copied,
+        ),
+        walrus_repair_deleted_replicas_total: counter(
+          "Excess segment replicas deleted by repair or rebalancing.",
+          (p) => p.dropped,
+        ),
+        walrus_repair_failures_total: counter(
+          "Failed attempts to copy or delete a segment replica. They are retried.",
+          (p) => p.failed,
+        ),
+      },
+    ),
+    defineRowMetrics(
+      { rows: () => [this.rebalance] },
+      {
+        walrus_replica_moves_in_progress: gauge("Segment replicas being moved.", (r) => r.running),
+        walrus_replica_moves_pending: gauge(
+          "Planned replica moves that have not started.",
+          (r) => r.planned,
+        ),
+        walrus_replica_moves_total: counter("Replicas moved to another node.", (r) => r.moved),
+        walrus_replica_moved_bytes_total: counter(
+          "Bytes copied for replica moves.",
+          (r) => r.movedBytes,
+        ),
+        walrus_disk_imbalance_ratio: gauge(
+          "Disk usage imbalance: 1 - (usage of the emptiest node / usage of the fullest node).",
+          (r) => r.imbalance,
+        ),
+      },
+    ),
   ];
 
   constructor(deps: RepairDeps) {

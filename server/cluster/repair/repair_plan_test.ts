@@ -66,10 +66,11 @@ Deno.test("stepFor() copies from the same zone, then from the bucket, then from 
   segment.stored = "cluster";
   const sources = (bucket: RepairView["bucket"]) =>
     [0, 1, 2].map((attempt) =>
-      stepFor(state, { partition, segment, wanted: 3, attempt }, {
-        ...viewOf({ lost: [1] }),
-        bucket,
-      })
+      stepFor(
+        state,
+        { partition, segment, wanted: 3, attempt },
+        { ...viewOf({ lost: [1] }), bucket },
+      )
     ).map((step) => step?.kind === "copy" && step.from);
   assert.deepEqual(sources("good"), [3, BUCKET, 2]);
   assert.deepEqual(sources("failing"), [3, 2, BUCKET]);

@@ -89,20 +89,23 @@ export class Scrub {
     corruptInternalLogs: 0,
   };
   readonly metrics: Metrics = [
-    defineRowMetrics({ rows: () => [this.progress] }, {
-      walrus_scrub_passes_total: counter("Complete checksum scans of the disk.", (p) => p.passes),
-      walrus_scrub_read_replicas_total: counter("Segment replicas scanned.", (p) => p.segments),
-      walrus_scrub_read_bytes_total: counter("Bytes scanned for corruption.", (p) => p.bytes),
-      walrus_scrub_pending_replicas: gauge(
-        "Segment replicas remaining in the current checksum scan.",
-        (p) => p.segmentsLeft,
-      ),
-      walrus_scrub_corrupt_replicas_total: counter("Corrupt replicas found.", (p) => p.corrupt),
-      walrus_scrub_corrupt_internal_logs_total: counter(
-        "Corrupt internal logs found, such as the metadata log. If above 0, the node may fail to restart.",
-        (p) => p.corruptInternalLogs,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: () => [this.progress] },
+      {
+        walrus_scrub_passes_total: counter("Complete checksum scans of the disk.", (p) => p.passes),
+        walrus_scrub_read_replicas_total: counter("Segment replicas scanned.", (p) => p.segments),
+        walrus_scrub_read_bytes_total: counter("Bytes scanned for corruption.", (p) => p.bytes),
+        walrus_scrub_pending_replicas: gauge(
+          "Segment replicas remaining in the current checksum scan.",
+          (p) => p.segmentsLeft,
+        ),
+        walrus_scrub_corrupt_replicas_total: counter("Corrupt replicas found.", (p) => p.corrupt),
+        walrus_scrub_corrupt_internal_logs_total: counter(
+          "Corrupt internal logs found, such as the metadata log. If above 0, the node may fail to restart.",
+          (p) => p.corruptInternalLogs,
+        ),
+      },
+    ),
   ];
 
   constructor(deps: ScrubDeps) {

@@ -44,12 +44,10 @@ Deno.test("Scrub reads every segment once a day, within its rate", async () => {
   assert.ok(bytes > 0 && bytes < RECORDS * 250, `${bytes} bytes in 100 ms`);
   await clock.runFor(HOUR_MS);
   const { passes, segments, segmentsLeft, corrupt } = scrub.progress;
-  assert.deepEqual({ passes, segments, segmentsLeft, corrupt }, {
-    passes: 1,
-    segments: 3,
-    segmentsLeft: 0,
-    corrupt: 0,
-  });
+  assert.deepEqual(
+    { passes, segments, segmentsLeft, corrupt },
+    { passes: 1, segments: 3, segmentsLeft: 0, corrupt: 0 },
+  );
   await clock.runFor(24 * HOUR_MS);
   assert.deepEqual([scrub.progress.passes, scrub.progress.segments], [2, 6]);
   scrub.stop();
@@ -71,12 +69,10 @@ Deno.test("Scrub finds corruption in segments and in internal logs, and counts t
   scrub.start();
   await clock.runFor(HOUR_MS);
   const { passes, segments, corrupt, corruptInternalLogs } = scrub.progress;
-  assert.deepEqual({ passes, segments, corrupt, corruptInternalLogs }, {
-    passes: 1,
-    segments: SEGMENTS,
-    corrupt: 1,
-    corruptInternalLogs: 1,
-  });
+  assert.deepEqual(
+    { passes, segments, corrupt, corruptInternalLogs },
+    { passes: 1, segments: SEGMENTS, corrupt: 1, corruptInternalLogs: 1 },
+  );
   assert.equal(corruptions(), 1);
   scrub.stop();
 });
@@ -93,11 +89,10 @@ Deno.test("Scrub treats an unreadable sector as corrupt unless a retry succeeds"
     assert.equal(scrub.progress.corruptInternalLogs, times === 1 ? 0 : 1);
     const damaged = store.list().filter(({ damage }) => damage.length > 0).length;
     const expected = times === 1 ? 0 : SEGMENTS;
-    assert.deepEqual([scrub.progress.corrupt, corruptions(), damaged], [
-      expected,
-      expected,
-      expected,
-    ]);
+    assert.deepEqual(
+      [scrub.progress.corrupt, corruptions(), damaged],
+      [expected, expected, expected],
+    );
   }
 });
 

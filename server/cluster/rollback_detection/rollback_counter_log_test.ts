@@ -26,19 +26,19 @@ function setUp(seed = 1, options: { recordsMax?: number } = {}) {
 Deno.test("RollbackCounterLog recovers its counter and the peer counters after a power loss", async () => {
   const { drive, settle, open } = setUp();
   const first = await open();
-  assert.deepEqual([first.counters.counterAtStart, first.counters.previousPeerCounters.size], [
-    0,
-    0,
-  ]);
+  assert.deepEqual(
+    [first.counters.counterAtStart, first.counters.previousPeerCounters.size],
+    [0, 0],
+  );
   for (const counter of [1, 2, 3]) {
     assert.equal(await settle(first.counters.write(peerCountersUpTo(10 * counter))), counter);
   }
   drive.crash("lost");
   const second = await open();
-  assert.deepEqual([second.counters.counterAtStart, second.counters.previousPeerCounters], [
-    3,
-    peerCountersUpTo(30),
-  ]);
+  assert.deepEqual(
+    [second.counters.counterAtStart, second.counters.previousPeerCounters],
+    [3, peerCountersUpTo(30)],
+  );
   assert.equal(await settle(second.counters.write(peerCountersUpTo(40))), 4);
 });
 
@@ -51,10 +51,10 @@ Deno.test("RollbackCounterLog deletes old logs after 1,000 records, and keeps co
   assert.deepEqual(store.list().map(({ name }) => name), ["marks/2000"]);
   drive.kill();
   const again = (await open()).counters;
-  assert.deepEqual([again.counterAtStart, again.previousPeerCounters], [
-    2500,
-    peerCountersUpTo(2500),
-  ]);
+  assert.deepEqual(
+    [again.counterAtStart, again.previousPeerCounters],
+    [2500, peerCountersUpTo(2500)],
+  );
 });
 
 Deno.test("RollbackCounterLog never repeats or lowers a counter despite crashes, failed syncs and full disks", async () => {

@@ -278,7 +278,7 @@ export class RangeCache {
       sections.flatMap((section) => section[list].values().find(({ pins }) => pins === 0) ?? []);
     const isIdle = (range: CachedRange<unknown>) =>
       this.#clock.nowMs() - range.usedMs >=
-        (range.kind === kind ? idleMs : range.kind.isRemote ? REMOTE_IDLE_MS : 0);
+      (range.kind === kind ? idleMs : range.kind.isRemote ? REMOTE_IDLE_MS : 0);
     return oldest("consumed")[0] ?? oldest("unread").find(isIdle);
   }
 

@@ -136,9 +136,7 @@ async function foldedSourcesOf(
   const range = foldedRangeOf(partition, segment);
   // F5: since the view was taken, the range may have been unfolded and only partly folded again.
   if (range === undefined || range.baseOffset + range.count! < endOffset) return null;
-  const listed = await requireManifest(segments.manifests, { partition, range }, {
-    isNonBlocking,
-  });
+  const listed = await requireManifest(segments.manifests, { partition, range }, { isNonBlocking });
   if (!isFolded) {
     const found = listed.withNumber(segment);
     return found === undefined ? null : [found];

@@ -56,10 +56,11 @@ export function queryLeader(
 ): Promise<OpenSegmentRecords | "stale"> {
   return routes.callLeader<OpenSegmentRecords | "stale">(partition, async (open, timeoutMs) => {
     if (open !== segment) return "stale";
-    return await readFromLeader(routes, { partition, segment: open.number, ...spec, waitMs: 0 }, {
-      leader: open.leader,
-      timeoutMs,
-    });
+    return await readFromLeader(
+      routes,
+      { partition, segment: open.number, ...spec, waitMs: 0 },
+      { leader: open.leader, timeoutMs },
+    );
   }, { isRead: true });
 }
 

@@ -32,11 +32,10 @@ export async function findNextMessage(
       if (decompression.mustWait(bytes.length)) await decompression.next();
       const unreadable: number[] = [];
       const onUnreadable = (_: number, first: number) => unreadable.push(Math.max(first, offset));
-      const reader = new MessageReader({ bytes, firstOffset }, {
-        offset,
-        decompression,
-        onUnreadable,
-      });
+      const reader = new MessageReader(
+        { bytes, firstOffset },
+        { offset, decompression, onUnreadable },
+      );
       const hasMessage = reader.next();
       if (unreadable.length > 0) return { offset: unreadable[0]!, timestampMs: NO_TIMESTAMP };
       if (hasMessage) return { offset: reader.offset, timestampMs: reader.timestampMs };

@@ -109,40 +109,43 @@ export class Backup {
   /** Logs from earlier cycles whose deferred deletion is in progress. */
   readonly #pendingDeletes: Set<string> = new Set();
   readonly metrics: Metrics = [
-    defineRowMetrics({ rows: () => [this.status] }, {
-      walrus_backup_lag_seconds: gauge(
-        "Backup lag. The bucket contains all messages acknowledged longer ago than this. Absent while unknown.",
-        (status) => status.isLagKnown ? status.backupLagMs / 1000 : null,
-      ),
-      walrus_backup_lag_threshold_seconds: gauge(
-        "Backup lag above which `walrus cli check` warns.",
-        (status) => status.lagThresholdMs / 1000,
-      ),
-      walrus_backup_pending_bytes: gauge(
-        "Bytes remaining to upload in the current backup cycle.",
-        (status) => status.pendingBytes,
-      ),
-      walrus_backup_verification_age_seconds: gauge(
-        "Time since the last successful backup verification, or since the backup began. Absent while unknown.",
-        (status) => status.isVerified || this.#wasPrefixEmpty ? status.unverifiedMs / 1000 : null,
-      ),
-      walrus_backup_restore_point_corrupt: gauge(
-        "1 if the latest restore point is known to be corrupt.",
-        (status) => status.damage !== null,
-      ),
-      walrus_backup_conflict: gauge(
-        "1 if the backup has stopped because a clone of the cluster writes to the same prefix.",
-        (status) => status.isCopy,
-      ),
-      walrus_backup_stale_partitions: gauge(
-        "Partitions whose newest messages are missing from the latest restore point. Capped at 10.",
-        (status) => status.silent.length,
-      ),
-      walrus_bucket_missing_objects: gauge(
-        "Bucket objects that are missing or archived and have no local replica. Capped at 10.",
-        (status) => status.missing.length,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: () => [this.status] },
+      {
+        walrus_backup_lag_seconds: gauge(
+          "Backup lag. The bucket contains all messages acknowledged longer ago than this. Absent while unknown.",
+          (status) => status.isLagKnown ? status.backupLagMs / 1000 : null,
+        ),
+        walrus_backup_lag_threshold_seconds: gauge(
+          "Backup lag above which `walrus cli check` warns.",
+          (status) => status.lagThresholdMs / 1000,
+        ),
+        walrus_backup_pending_bytes: gauge(
+          "Bytes remaining to upload in the current backup cycle.",
+          (status) => status.pendingBytes,
+        ),
+        walrus_backup_verification_age_seconds: gauge(
+          "Time since the last successful backup verification, or since the backup began. Absent while unknown.",
+          (status) => status.isVerified || this.#wasPrefixEmpty ? status.unverifiedMs / 1000 : null,
+        ),
+        walrus_backup_restore_point_corrupt: gauge(
+          "1 if the latest restore point is known to be corrupt.",
+          (status) => status.damage !== null,
+        ),
+        walrus_backup_conflict: gauge(
+          "1 if the backup has stopped because a clone of the cluster writes to the same prefix.",
+          (status) => status.isCopy,
+        ),
+        walrus_backup_stale_partitions: gauge(
+          "Partitions whose newest messages are missing from the latest restore point. Capped at 10.",
+          (status) => status.silent.length,
+        ),
+        walrus_bucket_missing_objects: gauge(
+          "Bucket objects that are missing or archived and have no local replica. Capped at 10.",
+          (status) => status.missing.length,
+        ),
+      },
+    ),
   ];
 
   constructor(deps: BackupDeps) {
@@ -364,11 +367,10 @@ export class Backup {
     if (!isAppointed || this.#planning?.tenure !== tenure) this.#endPlanning();
     if (!isAppointed) return { isUnshared, planned: null };
     const planning = this.#planning ??= {
-      planner: new Planner({ ...this.context, prefix }, {
-        uploader,
-        sweepsAtOnce,
-        applied: () => raft.status.applied,
-      }),
+      planner: new Planner(
+        { ...this.context, prefix },
+        { uploader, sweepsAtOnce, applied: () => raft.status.applied },
+      ),
       settings: this.#plannerSettings,
       tenure,
       end: null,

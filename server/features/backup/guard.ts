@@ -124,29 +124,32 @@ export class BucketGuard {
   #failures = 0;
   #state: "idle" | "checking" | "stopped" = "idle";
   readonly metrics: Metrics = [
-    defineRowMetrics({ rows: () => [this.#counts] }, {
-      walrus_bucket_up: gauge(
-        "1 if this node's last probe of the bucket succeeded.",
-        () => this.health.problem === null,
-      ),
-      walrus_bucket_mismatched_nodes: gauge(
-        "Live nodes that appear to use a different bucket than this node.",
-        () => this.health.unseenNodes.length,
-      ),
-      walrus_bucket_operations_total: counter("Operations on the bucket.", (c) => c.calls),
-      walrus_bucket_operation_failures_total: counter(
-        "Failed operations on the bucket.",
-        (c) => c.failedCalls,
-      ),
-      walrus_bucket_uploaded_bytes_total: counter(
-        "Bytes uploaded to the bucket.",
-        (c) => c.uploadedBytes,
-      ),
-      walrus_bucket_downloaded_bytes_total: counter(
-        "Bytes downloaded from the bucket.",
-        (c) => c.downloadedBytes,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: () => [this.#counts] },
+      {
+        walrus_bucket_up: gauge(
+          "1 if this node's last probe of the bucket succeeded.",
+          () => this.health.problem === null,
+        ),
+        walrus_bucket_mismatched_nodes: gauge(
+          "Live nodes that appear to use a different bucket than this node.",
+          () => this.health.unseenNodes.length,
+        ),
+        walrus_bucket_operations_total: counter("Operations on the bucket.", (c) => c.calls),
+        walrus_bucket_operation_failures_total: counter(
+          "Failed operations on the bucket.",
+          (c) => c.failedCalls,
+        ),
+        walrus_bucket_uploaded_bytes_total: counter(
+          "Bytes uploaded to the bucket.",
+          (c) => c.uploadedBytes,
+        ),
+        walrus_bucket_downloaded_bytes_total: counter(
+          "Bytes downloaded from the bucket.",
+          (c) => c.downloadedBytes,
+        ),
+      },
+    ),
   ];
 
   constructor(deps: BucketGuardDeps) {

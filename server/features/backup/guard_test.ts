@@ -160,10 +160,10 @@ Deno.test("BucketGuard distinguishes an outage from a single failure, and logs e
     "warn the bucket is unusable: Check the credentials",
     "info the bucket is available",
   ]);
-  assert.deepEqual([
-    guard.health.problem,
-    await partValue(guard, "walrus_bucket_operation_failures_total"),
-  ], [null, 2]);
+  assert.deepEqual(
+    [guard.health.problem, await partValue(guard, "walrus_bucket_operation_failures_total")],
+    [null, 2],
+  );
 });
 
 Deno.test("BucketGuard only warns about a lifecycle rule and denied deletes", async () => {

@@ -105,18 +105,21 @@ export function tieredStorageLines(report: TieredStorageReport): string[] {
 /** Declares the metrics of tiered storage. All nodes report the same values. */
 export function tieredStorageMetrics(state: () => MetadataState): Metrics {
   const rows = () => [tieredStorageReport(state(), { backup: null, clusterId: null })];
-  return [defineRowMetrics({ rows }, {
-    walrus_tiered_storage_offloaded_segments: gauge(
-      "Segments of the cluster that are only in the bucket.",
-      (report) => report.offloadedSegments,
-    ),
-    walrus_tiered_storage_offloaded_bytes: gauge(
-      "Payload bytes of the segments that are only in the bucket.",
-      (report) => report.offloadedBytes,
-    ),
-    walrus_tiered_storage_rehydrating_segments: gauge(
-      "Offloaded segments that are waiting to be copied back to local disks.",
-      (report) => report.rehydratingSegments,
-    ),
-  })];
+  return [defineRowMetrics(
+    { rows },
+    {
+      walrus_tiered_storage_offloaded_segments: gauge(
+        "Segments of the cluster that are only in the bucket.",
+        (report) => report.offloadedSegments,
+      ),
+      walrus_tiered_storage_offloaded_bytes: gauge(
+        "Payload bytes of the segments that are only in the bucket.",
+        (report) => report.offloadedBytes,
+      ),
+      walrus_tiered_storage_rehydrating_segments: gauge(
+        "Offloaded segments that are waiting to be copied back to local disks.",
+        (report) => report.rehydratingSegments,
+      ),
+    },
+  )];
 }

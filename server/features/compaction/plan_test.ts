@@ -92,10 +92,11 @@ Deno.test("mayJoin() merges at most 2^31 offsets", () => {
   const partition = partitionWith({});
   const [first, second] = partition.segments;
   const joins = (count: number) =>
-    mayJoin({ segments: [first!], bytes: 100 }, { ...second!, count }, {
-      partition,
-      segmentBytes: 1e9,
-    });
+    mayJoin(
+      { segments: [first!], bytes: 100 },
+      { ...second!, count },
+      { partition, segmentBytes: 1e9 },
+    );
   assert.deepEqual([joins(2 ** 31 - 10), joins(2 ** 31 - 9)], [true, false]);
 });
 

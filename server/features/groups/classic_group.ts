@@ -313,7 +313,7 @@ export class ClassicGroup implements Group {
   get record(): SavedClassic {
     const isMetadataOmitted =
       this.#sum((member) => this.#metadataOf(member).length + member.assignment.length) >
-        GROUP_BYTES_MAX;
+      GROUP_BYTES_MAX;
     return {
       kind: "classic",
       ...isMetadataOmitted && { isMetadataOmitted },

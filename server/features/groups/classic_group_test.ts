@@ -384,11 +384,10 @@ Deno.test("ClassicGroup lets a static member restart without a rebalance", () =>
   const saved = scene.store();
   const second = scene.joined("s");
   assert.notEqual(second.memberId, first.memberId);
-  assert.deepEqual([second.generation, second.skipAssignment, second.leader], [
-    first.generation,
-    true,
-    second.memberId,
-  ]);
+  assert.deepEqual(
+    [second.generation, second.skipAssignment, second.leader],
+    [first.generation, true, second.memberId],
+  );
   assert.deepEqual(saved.members.map(({ id, instanceId }) => [id, instanceId]), [
     [second.memberId, "one"],
   ]);

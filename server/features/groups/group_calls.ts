@@ -275,9 +275,9 @@ export class GroupCalls implements Forwarding {
       from ? [{ partition: partitionName(topic, partition), offset, from }] : []
     );
     const condition = expected || moves.length > 0 ? { expected, moves } : undefined;
-    // A coordinator of the last release checks no condition, and a dry run doesn't reach one.
+    // A dry run doesn't reach the coordinator, which checks the condition otherwise.
     const stored = committedOffsets.table.groups.get(group)?.offsets ?? null;
-    if (condition) requireGroupCondition(condition, stored, routes);
+    if (condition && isDryRun) requireGroupCondition(condition, stored, routes);
     if (!isDryRun) await this.commitGroupOffsets(group, commits, owner, condition);
     return requested.map(({ index, name }, i) => (
       { topic, partition: index, from: previousOffsets.get(name)?.offset ?? null, to: found[i]! }

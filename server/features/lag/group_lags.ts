@@ -57,31 +57,37 @@ export class GroupLags {
   readonly #ages = new BoundedMap<string, { ageMs: number; atMs: number }>(2 * LAGS_MAX);
   #refreshing: Promise<void> | null = null;
   readonly metrics: Metrics = [
-    defineRowMetrics({ rows: async () => [await this.now()].filter((list) => list !== null) }, {
-      walrus_consumer_groups: gauge(
-        "Number of consumer groups. Only the group coordinator reports it.",
-        (list) => list.groups,
-      ),
-    }),
-    defineRowMetrics({ rows: () => this.#lags(), labels: ["group", "topic"] }, {
-      walrus_consumer_group_lag_records: gauge(
-        "High watermark minus committed offset, summed over a topic's partitions. Exported for the 1,000 group/topic pairs with the highest lag.",
-        ({ lag }) => lag,
-      ),
-      walrus_consumer_group_lag_seconds: gauge(
-        "Age of the group's oldest unconsumed record, by its timestamp. Sampled in stalled partitions and in the one with the highest lag.",
-        ({ group, lag, topic }) => {
-          const last = this.#ages.get(`${topic} ${group}`);
-          const isRecent = last !== undefined &&
-            this.#deps.clock.nowMs() - last.atMs < READING_MS_MAX;
-          return lag === 0 ? 0 : isRecent ? last.ageMs / 1000 : null;
-        },
-      ),
-      walrus_consumer_group_missed_records_total: counter(
-        "Records that were deleted before the group had consumed them. Exported for the 1,000 group/topic pairs with the highest lag.",
-        ({ missed }) => missed,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: async () => [await this.now()].filter((list) => list !== null) },
+      {
+        walrus_consumer_groups: gauge(
+          "Number of consumer groups. Only the group coordinator reports it.",
+          (list) => list.groups,
+        ),
+      },
+    ),
+    defineRowMetrics(
+      { rows: () => this.#lags(), labels: ["group", "topic"] },
+      {
+        walrus_consumer_group_lag_records: gauge(
+          "High watermark minus committed offset, summed over a topic's partitions. Exported for the 1,000 group/topic pairs with the highest lag.",
+          ({ lag }) => lag,
+        ),
+        walrus_consumer_group_lag_seconds: gauge(
+          "Age of the group's oldest unconsumed record, by its timestamp. Sampled in stalled partitions and in the one with the highest lag.",
+          ({ group, lag, topic }) => {
+            const last = this.#ages.get(`${topic} ${group}`);
+            const isRecent = last !== undefined &&
+              this.#deps.clock.nowMs() - last.atMs < READING_MS_MAX;
+            return lag === 0 ? 0 : isRecent ? last.ageMs / 1000 : null;
+          },
+        ),
+        walrus_consumer_group_missed_records_total: counter(
+          "Records that were deleted before the group had consumed them. Exported for the 1,000 group/topic pairs with the highest lag.",
+          ({ missed }) => missed,
+        ),
+      },
+    ),
     defineRowMetrics({
       rows: async () => (await this.now())?.withoutCommit ?? [],
       labels: ["group", "topic"],

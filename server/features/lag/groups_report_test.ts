@@ -56,11 +56,10 @@ Deno.test("groupsReport() includes assigned partitions without a committed offse
     { group: "idle", type: "classic", state: "empty", members: [] },
   ];
   const positions = [position("g", "t", 4), position("cursor", "t", 1), position("g", "gone", 1)];
-  assert.deepEqual([...reportedPartitions({ ...view(), members, positions })], [
-    "t",
-    "gone",
-    "t/1",
-  ]);
+  assert.deepEqual(
+    [...reportedPartitions({ ...view(), members, positions })],
+    ["t", "gone", "t/1"],
+  );
   const groups = await groupsReport({ ...view({ ends: { t: 4, "t/1": 8 } }), positions, members });
   assert.deepEqual(groups.map(({ group, type }) => [group, type]), [
     ["cursor", null],

@@ -100,27 +100,33 @@ export function mirrorFeature(context: MirrorContext): MirrorFeature {
     calls: { mirrors },
     endpoints: [mirrors.endpoints],
     metrics: [
-      defineRowMetrics({ rows, labels: ["mirror"] }, {
-        walrus_mirror_lag_records: gauge(
-          "Offsets that the source is ahead, in the partitions that this node leads. Absent while unknown.",
-          (row) => row.progress.lagRecords,
-        ),
-        walrus_mirror_lag_seconds: gauge(
-          "Age of the oldest copy among the partitions that this node leads.",
-          (row) => row.progress.lagMs / 1000,
-        ),
-        walrus_mirror_paused: gauge("1 if the mirror is paused.", (row) => row.isPaused),
-        walrus_mirror_copied_bytes_total: counter(
-          "Bytes that this node has fetched from the source.",
-          (row) => row.copiedBytes,
-        ),
-      }),
-      defineRowMetrics({ rows: problemRows, labels: ["mirror", "kind"] }, {
-        walrus_mirror_problems: gauge(
-          "Partitions, topics and groups that this node reports in `walrus cli mirror status`, by the kind of problem. `detached` counts groups that no longer follow.",
-          (row) => row.problems.reduce((sum, { names }) => sum + (names?.length || 1), 0),
-        ),
-      }),
+      defineRowMetrics(
+        { rows, labels: ["mirror"] },
+        {
+          walrus_mirror_lag_records: gauge(
+            "Offsets that the source is ahead, in the partitions that this node leads. Absent while unknown.",
+            (row) => row.progress.lagRecords,
+          ),
+          walrus_mirror_lag_seconds: gauge(
+            "Age of the oldest copy among the partitions that this node leads.",
+            (row) => row.progress.lagMs / 1000,
+          ),
+          walrus_mirror_paused: gauge("1 if the mirror is paused.", (row) => row.isPaused),
+          walrus_mirror_copied_bytes_total: counter(
+            "Bytes that this node has fetched from the source.",
+            (row) => row.copiedBytes,
+          ),
+        },
+      ),
+      defineRowMetrics(
+        { rows: problemRows, labels: ["mirror", "kind"] },
+        {
+          walrus_mirror_problems: gauge(
+            "Partitions, topics and groups that this node reports in `walrus cli mirror status`, by the kind of problem. `detached` counts groups that no longer follow.",
+            (row) => row.problems.reduce((sum, { names }) => sum + (names?.length || 1), 0),
+          ),
+        },
+      ),
     ],
     onCreationRefused: (topic, mirror) => running.get(mirror)?.onCreationRefused(topic),
     onRegistered() {

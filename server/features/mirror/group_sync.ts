@@ -254,11 +254,10 @@ export class GroupSync {
       if (hasMoved || (commit === undefined && !isStable)) {
         return this.#changeOf(info, { groupId, local });
       }
-      const offset = this.#safeOffset({ offset: commit?.offset ?? null, readMs }, {
-        groupId,
-        info,
-        old,
-      });
+      const offset = this.#safeOffset(
+        { offset: commit?.offset ?? null, readMs },
+        { groupId, info, old },
+      );
       return this.#changeOf(info, { groupId, local, offset, metadata: commit?.metadata });
     });
   }

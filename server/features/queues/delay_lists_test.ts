@@ -111,11 +111,10 @@ Deno.test("DelayLists delivers each message once and never early, across merges,
     }
     both.dateMs += 10_000;
     both.work(Infinity);
-    assert.deepEqual([both.dates.size, both.state.stored.lists, both.state.stored.lost], [
-      0,
-      [],
-      0,
-    ]);
+    assert.deepEqual(
+      [both.dates.size, both.state.stored.lists, both.state.stored.lost],
+      [0, [], 0],
+    );
   })));
 
 Deno.test("DelayLists creates no list beyond its limits", () => {

@@ -399,14 +399,17 @@ export class LeaderQueue {
   async decide(offset: number, action: JobRequest, expecting?: Expecting): Promise<boolean> {
     // The operator may have listed the message on a previous leader.
     if (offset >= this.#state.stored.next) await this.unfinished();
-    const isDone = await decideOnJob({
-      id: this.#info.id,
-      partition: this.#partition,
-      state: this.#state,
-      lists: this.lists,
-      policy: this.#settings,
-      update: () => this.#update().at,
-    }, { ...expecting, offset, action });
+    const isDone = await decideOnJob(
+      {
+        id: this.#info.id,
+        partition: this.#partition,
+        state: this.#state,
+        lists: this.lists,
+        policy: this.#settings,
+        update: () => this.#update().at,
+      },
+      { ...expecting, offset, action },
+    );
     this.#onRunsChanged(this.#partition.now());
     // ⛔ Also if nothing has changed. This may be the retry of a decision that isn't committed yet.
     await this.#partition.commit();
@@ -433,12 +436,6 @@ export class LeaderQueue {
     return next;
   }
 
-  /** An upper bound of what {@link purge} would drop. Only the last release calls it. */
-  async countPurged(_before: number): Promise<number> {
-    const { available, delayed } = await this.report({ mayRead: false });
-    return available + delayed;
-  }
-
   /**
    * Drops the available and delayed messages, or those before an offset. Resolves with their number
    * when that is committed.
@@ -446,10 +443,10 @@ export class LeaderQueue {
   purge(before: number | null = null, from: number | null = null): Promise<number> {
     const end = Math.max(this.#update().end, this.#state.stored.next);
     const position = this.#state.start;
-    requireNoMoreSkipped({ from, offset: before ?? end }, {
-      position,
-      what: "the queue's position",
-    });
+    requireNoMoreSkipped(
+      { from, offset: before ?? end },
+      { position, what: "the queue's position" },
+    );
     return this.#dropBefore(Math.min(before ?? end, end), { endsLeases: false });
   }
 

@@ -4,14 +4,13 @@
  * @module
  */
 
-import { type PartitionOffsets, requireExpected, sameIdentity } from "../../common/mod.ts";
+import { type PartitionOffsets, sameIdentity } from "../../common/mod.ts";
 import { type QueueInfo, requireFormat } from "../../metadata/mod.ts";
 import {
   type DeadLetterSearch,
   listPendingDeadLetters,
   partitionOfDeadLetter,
   type PendingDeadLetters,
-  rangeOf,
 } from "./pending_dead_letters.ts";
 import type {
   PendingMessage,
@@ -19,11 +18,11 @@ import type {
   RedriveOutcome,
   RedriveResult,
 } from "./queue_messages.ts";
-import { hasOldLeader, type QueueReport } from "./queue_reports.ts";
+import type { QueueReport } from "./queue_reports.ts";
 import { purgeQueue, type SeekOptions, seekQueue, sumOver } from "./queue_resets.ts";
 import { requireReports, type SeekChange } from "./queue_seek.ts";
 import { GROUP_SETTINGS } from "./queue_settings.ts";
-import { redriveQueue, requireSparing } from "./queue_redrive.ts";
+import { redriveQueue } from "./queue_redrive.ts";
 import { jobVersionOf } from "./job_decisions.ts";
 import type { JobRequest } from "./queue_types.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
@@ -87,11 +86,9 @@ export class OperatorCalls {
       const { topic } = await this.#deadLetterSearchOf(name);
       const reports = requireReports(await this.#reportOf(name), null)
         .filter(({ deadLetters }) => deadLetters > 0);
-      const range = offset && await rangeOf(this.#deps.routes, topic);
-      if (range) requireSparing(reports, { ...offset, ...range });
       return await sumOver(reports, (report) => {
         const target = { ...name, partition: report.partition };
-        return offset === null || hasOldLeader(report)
+        return offset === null
           ? this.#catalog.change(target, this.#catalog.rpc.discard, [null])
           : this.#catalog.change(target, this.#catalog.rpc.discardBefore, [{
             topic,
@@ -151,8 +148,6 @@ export class OperatorCalls {
     return await seekQueue(await this.#reportOf(name), options, {
       routes: this.#deps.routes,
       topic: name.topic,
-      purge: (partition, ...args) =>
-        this.#catalog.change({ ...name, partition }, this.#catalog.rpc.purge, args),
       reset: (partition, ...args) =>
         this.#catalog.change({ ...name, partition }, this.#catalog.rpc.reset, args),
     });
@@ -200,13 +195,6 @@ export class OperatorCalls {
         name: `the action ${action}`,
         format: DECISIONS_FORMAT,
       });
-    }
-    // During a rolling upgrade, a leader of the last release checks no condition.
-    if (expected !== undefined && this.#deps.metadata.state.format < DECISIONS_FORMAT) {
-      const job = (await this.unfinished(queue, target.partition)).find((each) =>
-        each.offset === offset
-      );
-      requireExpected(target, "the job or its queue", () => job?.version ?? null);
     }
     return await this.#catalog.change(queue, this.#catalog.rpc.decide, [offset, action, {
       expected,

@@ -148,10 +148,10 @@ export class QueueCatalog {
     const info = this.find(name);
     if (info !== undefined) return leader.settingsOf(info);
     const overrides = metadata.state.queues.settings.get(name.queue)?.settings ?? {};
-    return new QueueSettings({ name: name.queue, topic: name.topic, isShareGroup }, {
-      overrides,
-      random,
-    });
+    return new QueueSettings(
+      { name: name.queue, topic: name.topic, isShareGroup },
+      { overrides, random },
+    );
   }
 
   async explicitSettings(name: string): Promise<Readonly<Record<string, string>>> {
@@ -183,15 +183,10 @@ export class QueueCatalog {
     const isSame = all.every(([key, value]) => value === (before[key] ?? null));
     if (isSame && confirmed.length === 0) return;
     const settings = Object.fromEntries(all.filter(([, value]) => value !== null)) as typeof before;
-    await this.#deps.metadata.propose({
-      kind: "configureQueue",
-      name,
-      owner,
-      before,
-      settings,
-      chooser,
-      confirmed,
-    }, { condition });
+    await this.#deps.metadata.propose(
+      { kind: "configureQueue", name, owner, before, settings, chooser, confirmed },
+      { condition },
+    );
   }
 
   #requireRetainedBackoffs(
@@ -218,9 +213,10 @@ export class QueueCatalog {
     const condition = conditionOn(name);
     this.#deps.metadata.requireLocally(condition);
     if (info !== undefined) {
-      await this.#deps.metadata.propose({ kind: "deleteQueue", id: info.id, mayRejoin }, {
-        condition,
-      });
+      await this.#deps.metadata.propose(
+        { kind: "deleteQueue", id: info.id, mayRejoin },
+        { condition },
+      );
     }
     const { byId } = this.#deps.metadata.state.queues;
     const isUnused = withSettings && !byId.values().some((other) => other.name === name.queue);

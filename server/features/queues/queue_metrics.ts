@@ -44,7 +44,7 @@ export interface QueueRow extends
   /** Number of workers that hold leases, up to 100. */
   workers: number;
   deadLetters: number;
-  /** Lost jobs that no operator has accepted. A node of the last release omits it. */
+  /** Lost jobs that no operator has accepted. */
   unacceptedLost?: number;
   /** Redeliveries on this node since it started. */
   redeliveries: number;
@@ -71,27 +71,36 @@ export class QueueMeter {
         () => this.#deps.leader.lost,
       ),
     }),
-    defineRowMetrics({ rows: () => this.now(), labels: ["queue", "topic"] }, {
-      walrus_queue_available_messages: gauge(
-        "Messages ready for delivery.",
-        (row) => row.available,
-      ),
-      walrus_queue_in_flight_messages: gauge("Messages leased to workers.", (row) => row.acquired),
-      walrus_queue_delayed_messages: gauge("Messages that are not due yet.", (row) => row.delayed),
-      walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
-      walrus_queue_redeliveries_total: counter(
-        "Messages that this node scheduled for redelivery after a failed attempt.",
-        (row) => row.redeliveries,
-      ),
-      walrus_queue_dead_letter_messages: gauge(
-        "Dead-lettered messages that were not redriven, discarded or deleted.",
-        (row) => row.deadLetters,
-      ),
-      walrus_queue_oldest_message_age_seconds: gauge(
-        "Age of the oldest available message.",
-        (row) => row.oldestMs / 1000,
-      ),
-    }),
+    defineRowMetrics(
+      { rows: () => this.now(), labels: ["queue", "topic"] },
+      {
+        walrus_queue_available_messages: gauge(
+          "Messages ready for delivery.",
+          (row) => row.available,
+        ),
+        walrus_queue_in_flight_messages: gauge(
+          "Messages leased to workers.",
+          (row) => row.acquired,
+        ),
+        walrus_queue_delayed_messages: gauge(
+          "Messages that are not due yet.",
+          (row) => row.delayed,
+        ),
+        walrus_queue_workers: gauge("Workers that hold leases, up to 100.", (row) => row.workers),
+        walrus_queue_redeliveries_total: counter(
+          "Messages that this node scheduled for redelivery after a failed attempt.",
+          (row) => row.redeliveries,
+        ),
+        walrus_queue_dead_letter_messages: gauge(
+          "Dead-lettered messages that were not redriven, discarded or deleted.",
+          (row) => row.deadLetters,
+        ),
+        walrus_queue_oldest_message_age_seconds: gauge(
+          "Age of the oldest available message.",
+          (row) => row.oldestMs / 1000,
+        ),
+      },
+    ),
     defineRowMetrics({
       rows: async () => (await this.now()).flatMap(reasonRows),
       labels: ["queue", "topic", "reason"],

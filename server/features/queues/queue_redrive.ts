@@ -6,7 +6,7 @@
  * @module
  */
 
-import { mapConcurrently, RejectedError, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
+import { mapConcurrently, REQUEST_TIMEOUT_MS } from "../../common/mod.ts";
 import type { Routes } from "../../controller/mod.ts";
 import { type DeadLetterSearch, rangeOf, readDeadLetters } from "./pending_dead_letters.ts";
 import type {
@@ -16,7 +16,6 @@ import type {
   RedriveOptions,
   RedriveResult,
 } from "./queue_messages.ts";
-import { hasOldLeader } from "./queue_reports.ts";
 import { PARTITION_LIMIT } from "./queue_resets.ts";
 import { WAITING_MAX } from "./queue_state.ts";
 
@@ -43,7 +42,7 @@ export interface QueueRedriveDeps {
 export async function redriveQueue(
   { redrive, reports, routes, search }: QueueRedriveDeps,
   { before, discardsDeleted }: RedriveOptions,
-): Promise<RedriveResult & { before?: number }> {
+): Promise<RedriveResult & { before: number }> {
   const { topic } = search;
   const deadlineMs = routes.clock.nowMs() + ROUNDS_MS;
   const range = await rangeOf(routes, topic) ?? { first: 0, end: 0 };
@@ -51,7 +50,7 @@ export async function redriveQueue(
   const last = new Map<number, RedriveResult>();
   /** By partition, where it stood in the last round. */
   const starts = new Map<number, number>();
-  const total: { redriven: number; before?: number } = { redriven: 0, before: bound.offset };
+  const total = { redriven: 0, before: bound.offset };
   const fromOf = ({ deadLetterRanges }: PartitionQueueReport) =>
     Math.max(range.first, deadLetterRanges.find((each) => each.topic === topic)?.from ?? Infinity);
   const mayProgress = (report: PartitionQueueReport) => {
@@ -63,9 +62,6 @@ export async function redriveQueue(
   do {
     const active = (await reports()).filter(mayProgress);
     if (active.length === 0) break;
-    requireSparing(active, { before, end: range.end });
-    // Without `before`, a client doesn't repeat the request, which would be refused.
-    if (active.some(hasOldLeader)) delete total.before;
     const from = active.reduce((least, each) => Math.min(least, fromOf(each)), bound.offset);
     const window = { from, end: Math.min(bound.offset, from + ROUND_OFFSETS_MAX), deadlineMs };
     const found = active.length > 1 ? await locate(routes, search, window) : null;
@@ -92,21 +88,6 @@ export async function redriveQueue(
   );
   const sum = (key: keyof RedriveResult) => last.values().reduce((all, each) => all + each[key], 0);
   return { ...total, deleted: sum("deleted"), remaining: sum("remaining") };
-}
-
-/**
- * Refuses a bound before the `end` of the dead-letter topic if a leader would ignore it.
- * @throws {RejectedError}
- */
-export function requireSparing(
-  reports: readonly PartitionQueueReport[],
-  { end, before = end }: { before: number | undefined; end: number },
-): void {
-  if (before >= end || !reports.some(hasOldLeader)) return;
-  throw new RejectedError(
-    `a partition leader runs the last release, which can't spare the dead letters from ${before} ` +
-      "on: include them, or upgrade all nodes",
-  );
 }
 
 /** Stops early when a partition has more dead letters than it can take at once. */

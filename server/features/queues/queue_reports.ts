@@ -67,14 +67,6 @@ export function queueReport(
   };
 }
 
-/**
- * Whether the report is from a leader of the last release, during a rolling upgrade. Such a leader
- * ignores `PartitionRedrive.before` and `ResetOptions`, and lacks `discardBefore`.
- */
-export function hasOldLeader({ end, unacceptedLost }: PartitionQueueReport): boolean {
-  return end > 0 && unacceptedLost === undefined;
-}
-
 /** Returns the report for a partition that has never had a message. */
 export function emptyReport(id: number, partition: number): PartitionQueueReport {
   return {

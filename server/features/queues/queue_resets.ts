@@ -14,7 +14,7 @@ import {
 } from "../../common/mod.ts";
 import type { Routes } from "../../controller/mod.ts";
 import type { PartitionQueueReport, ResetOptions } from "./queue_messages.ts";
-import { hasOldLeader, type QueueReport } from "./queue_reports.ts";
+import type { QueueReport } from "./queue_reports.ts";
 import {
   findSeekChange,
   reportsAt,
@@ -44,7 +44,7 @@ export async function purgeQueue(
     partition: number,
     offset: number | null,
     from: number | null,
-  ) => Promise<number | undefined>,
+  ) => Promise<number>,
 ): Promise<number> {
   const all: { report: PartitionQueueReport; offset: number | null }[] = shown
     ? reportsAt(queue, shown)
@@ -56,10 +56,7 @@ export async function purgeQueue(
   }
   return await sumOver(
     all.filter(({ report }) => report.start < report.end),
-    // A leader of the last release returns no count.
-    async ({ offset, report }) =>
-      await purge(report.partition, offset, starts.get(report.partition) ?? null) ??
-        report.available + report.delayed,
+    ({ offset, report }) => purge(report.partition, offset, starts.get(report.partition) ?? null),
   );
 }
 
@@ -75,10 +72,9 @@ export async function sumOver<T>(
 export async function seekQueue(
   queue: QueueReport,
   { isDryRun, partition, replays, to }: SeekOptions,
-  { purge, reset, routes, topic }: {
+  { reset, routes, topic }: {
     routes: Routes;
     topic: string;
-    purge: (partition: number, offset: number) => Promise<unknown>;
     reset: (partition: number, offset: number, options: ResetOptions) => Promise<number>;
   },
 ): Promise<SeekChange[]> {
@@ -100,15 +96,7 @@ export async function seekQueue(
     requireNoMoreSkipped({ from: shown.get(partition), offset }, { position, what });
   }
   if (isDryRun) return changes;
-  const oldEnds = new Map(
-    queue.partitions.filter(hasOldLeader).map(({ end, partition }) => [partition, end]),
-  );
   return await changeAll(changes, async (change) => {
-    // An old leader would replay the later jobs. Its purge spares them, but revokes no leases.
-    if (replays === false && change.to < (oldEnds.get(change.partition) ?? 0)) {
-      await purge(change.partition, change.to);
-      return change;
-    }
     const options = { from: shown.get(change.partition) ?? null, replays: replays ?? true };
     return { ...change, to: await reset(change.partition, change.to, options) };
   });

@@ -252,11 +252,10 @@ Deno.test("QueueState.restore() waits until an archiving message is complete", (
     count: 1,
     redriven: [],
   }]);
-  assert.deepEqual([state.restore(0), state.restore(0), state.restore(1)], [
-    "done",
-    "needless",
-    "needless",
-  ]);
+  assert.deepEqual(
+    [state.restore(0), state.restore(0), state.restore(1)],
+    ["done", "needless", "needless"],
+  );
   assert.equal(state.runAt(0)!.attempts, 0);
 });
 

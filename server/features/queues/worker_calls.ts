@@ -157,10 +157,10 @@ export class WorkerCalls {
     const targets: { node: number; info: QueueInfo; partitions: readonly number[] | null }[] = [];
     for (const { partitions, topic } of request.topics) {
       const info = this.#catalog.find({ queue, topic }) ??
-        await this.#catalog.findOrCreate({ queue, topic, owner }, {
-          isShareGroup: !isPortable,
-          isExplicit: false,
-        });
+        await this.#catalog.findOrCreate(
+          { queue, topic, owner },
+          { isShareGroup: !isPortable, isExplicit: false },
+        );
       for (const node of this.#catalog.leadersOf(topic, partitions)) {
         targets.push({ node, info, partitions });
       }

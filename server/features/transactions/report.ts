@@ -71,16 +71,21 @@ export function transactionMetrics(waiting: () => readonly WaitingPartition[]): 
       const { index, topic } = parsePartitionName(row.partition);
       return { ...row, topic, partition: index };
     });
-  return [defineRowMetrics({ rows, labels: ["topic", "partition"] }, {
-    walrus_transaction_oldest_open_age_seconds: gauge(
-      "Age of a partition's oldest open transaction. Each node exports the 100 partitions with the oldest transactions.",
-      (row) => row.openMs / 1000,
+  return [
+    defineRowMetrics(
+      { rows, labels: ["topic", "partition"] },
+      {
+        walrus_transaction_oldest_open_age_seconds: gauge(
+          "Age of a partition's oldest open transaction. Each node exports the 100 partitions with the oldest transactions.",
+          (row) => row.openMs / 1000,
+        ),
+        walrus_partition_last_stable_offset_lag_records: gauge(
+          "High watermark minus last stable offset. Each node exports the 100 partitions with the oldest open transactions.",
+          (row) => row.heldMessages,
+        ),
+      },
     ),
-    walrus_partition_last_stable_offset_lag_records: gauge(
-      "High watermark minus last stable offset. Each node exports the 100 partitions with the oldest open transactions.",
-      (row) => row.heldMessages,
-    ),
-  })];
+  ];
 }
 
 /** Input of {@link transactionsReport}. */

@@ -297,12 +297,15 @@ function changed({ name }: PartitionInfo): string {
 /** Splits a range into its first segment and the remainder, for evaluating retention. */
 export function splitFirst(range: FoldedRange): SegmentInfo[] {
   const { first } = range.manifest;
-  return [{ ...range, ...first }, {
-    ...range,
-    number: range.number + 1,
-    baseOffset: range.baseOffset + first.count,
-    count: range.count! - first.count,
-    length: range.length! - first.length,
-    bytes: range.bytes! - first.bytes,
-  }];
+  return [
+    { ...range, ...first },
+    {
+      ...range,
+      number: range.number + 1,
+      baseOffset: range.baseOffset + first.count,
+      count: range.count! - first.count,
+      length: range.length! - first.length,
+      bytes: range.bytes! - first.bytes,
+    },
+  ];
 }

@@ -57,10 +57,10 @@ export function applySalvage(
   };
   partition.compaction = { ...compaction, rewrite: null };
   recordSalvageOutcome(partition, { ...command, endOffset: old.baseOffset + old.count });
-  changes.push({ kind: "partition", partition: name, segment: number }, {
-    kind: "gone",
-    partition: name,
-  });
+  changes.push(
+    { kind: "partition", partition: name, segment: number },
+    { kind: "gone", partition: name },
+  );
   return null;
 }
 

@@ -145,10 +145,10 @@ export function applyMirrorAcls(
   }
   mirror.trackedAcls ??= new Map();
   for (
-    const [byUser, own] of [[mirror.acls, add], [
-      mirror.trackedAcls,
-      withoutAcls(acls, add),
-    ]] as const
+    const [byUser, own] of [
+      [mirror.acls, add],
+      [mirror.trackedAcls, withoutAcls(acls, add)],
+    ] as const
   ) {
     if (own.length > 0) byUser.set(user, own);
     else byUser.delete(user);

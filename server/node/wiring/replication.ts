@@ -74,33 +74,36 @@ export function wireReplication(base: Base, deps: ReplicationDeps): ReplicationL
   });
   const producerBudget = new ProducerBudget(clock, memory.bytesOf("producers"));
   memory.observe("producers", () => producerBudget.usedBytes);
-  const segments: Segments = new Segments({
-    ...base,
-    producerBudget,
-    leases,
-    leadershipChecks,
-    diskSpace,
-    limits: {
-      entries: config.maxSegmentEntries,
-      textEntries: config.maxTextSegmentEntries,
-      bytes: config.maxSegmentBytes,
-      metadataBytes: metadataBytesMax(memory.totalBytes),
-      messageBytes: config.bounds?.messageBytes,
-      producersEveryBytes: config.bounds?.producersEveryBytes,
+  const segments: Segments = new Segments(
+    {
+      ...base,
+      producerBudget,
+      leases,
+      leadershipChecks,
+      diskSpace,
+      limits: {
+        entries: config.maxSegmentEntries,
+        textEntries: config.maxTextSegmentEntries,
+        bytes: config.maxSegmentBytes,
+        metadataBytes: metadataBytesMax(memory.totalBytes),
+        messageBytes: config.bounds?.messageBytes,
+        producersEveryBytes: config.bounds?.producersEveryBytes,
+      },
+      link: calls,
+      storedLogs,
+      manifests,
+      salvagedProducers: (target) => later().features.salvage.producersOf(target),
+      placeNext: (partition, succession) => placer.placeNext(partition, succession),
+      isClusterDiskFull: (replicas) => liveness.isClusterDiskFull(replicas),
+      sourceOf: (partition) => new CursorSource(later().routes, partition),
+      onReadable: (partition, end, lastStableOffset) => {
+        later().watermarkWatcher.onNewData(partition, end, lastStableOffset);
+        later().features.queues.leader.onNewData(partition);
+      },
+      onSealing: (partition) => later().features.queues.leader.handOver(partition),
     },
-    link: calls,
-    storedLogs,
-    manifests,
-    salvagedProducers: (target) => later().features.salvage.producersOf(target),
-    placeNext: (partition, succession) => placer.placeNext(partition, succession),
-    isClusterDiskFull: (replicas) => liveness.isClusterDiskFull(replicas),
-    sourceOf: (partition) => new CursorSource(later().routes, partition),
-    onReadable: (partition, end, lastStableOffset) => {
-      later().watermarkWatcher.onNewData(partition, end, lastStableOffset);
-      later().features.queues.leader.onNewData(partition);
-    },
-    onSealing: (partition) => later().features.queues.leader.handOver(partition),
-  }, { replicas, fences, jobs });
+    { replicas, fences, jobs },
+  );
   const link = recoveryLink(base, { others: calls, own: replicas });
   const placeMany = new OncePerTurn(clock, () => placer.placeMany());
   const failover = new Failover({

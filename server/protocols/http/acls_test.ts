@@ -45,9 +45,12 @@ Deno.test("Idempotency keys are scoped to the user", async () => {
   for (
     const [user, value] of [["east", "a"], ["west", "a"], ["east", "a"], ["west", "a"]] as const
   ) {
-    const { json } = await node.ask(user, "POST /topics/open/messages", { value }, {
-      "idempotency-key": "order-1",
-    });
+    const { json } = await node.ask(
+      user,
+      "POST /topics/open/messages",
+      { value },
+      { "idempotency-key": "order-1" },
+    );
     offsets.push(json.offset);
   }
   assert.deepEqual(offsets, [0, 1, 0, 1]);

@@ -151,9 +151,8 @@ export function makeApp(deps: HttpDeps): App {
     // ⛔ A browser sends the console's cookie from other ports and subdomains too.
     if (origin !== null) req.raw.headers.delete("cookie");
     const rejection = await admit(context, origin !== null) ?? rejectionOfEncoding(req) ??
-      rejectionOfLines(req) ?? (isServed
-        ? await rejectionOfJson(req).catch((error) => error)
-        : null);
+      rejectionOfLines(req) ??
+      (isServed ? await rejectionOfJson(req).catch((error) => error) : null);
     if (isServed) {
       const { access, connection: { meter } } = context.env.session.client;
       meter.setName("http", req.header("walrus-client-id") ?? "", req.header("user-agent") ?? "");

@@ -221,46 +221,46 @@ Deno.test("decodeRequest() skips unknown tagged fields", () => {
 
 Deno.test("Records are decoded and encoded without copying", () => {
   const records = new Uint8Array(10_000).fill(7);
-  const frame = encodeRequest({ api: "Produce", version: 9, clientId: "c", correlationId: 1 }, {
-    acks: -1,
-    timeoutMs: 1,
-    topicData: [{ name: "t", partitionData: [{ index: 0, records }] }],
-  });
+  const frame = encodeRequest(
+    { api: "Produce", version: 9, clientId: "c", correlationId: 1 },
+    { acks: -1, timeoutMs: 1, topicData: [{ name: "t", partitionData: [{ index: 0, records }] }] },
+  );
   const request = decodeRequest(frame);
   assert.ok(request.api === "Produce");
   const received = request.body.topicData[0]?.partitionData[0]?.records;
   assert.deepEqual(received, records);
   assert.equal(received?.buffer, frame.buffer);
 
-  const parts = encodeResponse({ api: "Fetch", version: 4, correlationId: 1 }, {
-    errorCode: 0,
-    responses: [{
-      topic: "t",
-      partitions: [{
-        partitionIndex: 0,
-        errorCode: 0,
-        highWatermark: 5,
-        records: [received, received],
+  const parts = encodeResponse(
+    { api: "Fetch", version: 4, correlationId: 1 },
+    {
+      errorCode: 0,
+      responses: [{
+        topic: "t",
+        partitions: [{
+          partitionIndex: 0,
+          errorCode: 0,
+          highWatermark: 5,
+          records: [received, received],
+        }],
       }],
-    }],
-  });
+    },
+  );
   assert.equal(parts.filter((part) => part === received).length, 2);
 });
 
 Deno.test("encodeResponse() stays valid with a null in a non-nullable version, or an oversized string", () => {
-  const parts = encodeResponse({ api: "Metadata", version: 1, correlationId: 1 }, {
-    brokers: [],
-    topics: [{ errorCode: 3, name: null, topicId: "", partitions: [] }],
-  });
+  const parts = encodeResponse(
+    { api: "Metadata", version: 1, correlationId: 1 },
+    { brokers: [], topics: [{ errorCode: 3, name: null, topicId: "", partitions: [] }] },
+  );
   const name = concatBytes(parts).subarray(-7, -5);
   assert.deepEqual([...name], [0, 0]);
 
-  const [message] = encodeResponse({ api: "DescribeCluster", version: 0, correlationId: 1 }, {
-    errorCode: 42,
-    errorMessage: "é".repeat(STRING_BYTES_MAX),
-    clusterId: "c",
-    brokers: [],
-  }).filter((part) => part.length > 1000);
+  const [message] = encodeResponse(
+    { api: "DescribeCluster", version: 0, correlationId: 1 },
+    { errorCode: 42, errorMessage: "é".repeat(STRING_BYTES_MAX), clusterId: "c", brokers: [] },
+  ).filter((part) => part.length > 1000);
   assert.equal(message?.length, STRING_BYTES_MAX - 1, "no half of a character");
 });
 

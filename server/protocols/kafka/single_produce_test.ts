@@ -28,13 +28,16 @@ Deno.test("SingleProduceReader.read() matches the generic decoder in all version
         assert.ok(reader.read(bytes, 2, 2 + frame.length), `${version} ${name} ${clientId}`);
         const { recordsEnd, recordsStart, ...found } = reader;
         const { body, ...expected } = decodeRequest(frame);
-        assert.deepEqual({ ...found }, {
-          version: expected.version,
-          correlationId: expected.correlationId,
-          acks: (body as { acks: number }).acks,
-          topic: name,
-          index: 5,
-        });
+        assert.deepEqual(
+          { ...found },
+          {
+            version: expected.version,
+            correlationId: expected.correlationId,
+            acks: (body as { acks: number }).acks,
+            topic: name,
+            index: 5,
+          },
+        );
         assert.deepEqual(bytes.subarray(recordsStart, recordsEnd), RECORDS);
       }
     }
@@ -106,18 +109,21 @@ Deno.test("writeProduceResponse() matches the generic encoder in all versions", 
       const place = { firstOffset: 2 ** 40 + 7, startOffset: 2 ** 33, throttleTimeMs: 12 };
       const writer = new WireWriter();
       writeProduceResponse(writer, header, place);
-      const expected = encodeResponse({ api: "Produce", version, correlationId: -3 }, {
-        responses: [{
-          name: topic,
-          partitionResponses: [{
-            index: header.index,
-            errorCode: 0,
-            baseOffset: place.firstOffset,
-            logStartOffset: place.startOffset,
+      const expected = encodeResponse(
+        { api: "Produce", version, correlationId: -3 },
+        {
+          responses: [{
+            name: topic,
+            partitionResponses: [{
+              index: header.index,
+              errorCode: 0,
+              baseOffset: place.firstOffset,
+              logStartOffset: place.startOffset,
+            }],
           }],
-        }],
-        throttleTimeMs: place.throttleTimeMs,
-      });
+          throttleTimeMs: place.throttleTimeMs,
+        },
+      );
       assert.deepEqual(concatBytes(writer.parts()), concatBytes(expected), `${version} ${topic}`);
       assert.equal(responseBytesOf(header), writer.lengthBytes);
     }

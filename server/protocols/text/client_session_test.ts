@@ -217,10 +217,10 @@ Deno.test("ClientSession.end() sends no reason while a request is in flight", as
   idle.session.end("too many bytes");
   await settle();
   assert.deepEqual([busy.connection.responses, busy.connection.isClosed], [[], true]);
-  assert.deepEqual([idle.connection.responses, idle.connection.isClosed], [
-    ["ERR too many bytes"],
-    true,
-  ]);
+  assert.deepEqual(
+    [idle.connection.responses, idle.connection.isClosed],
+    [["ERR too many bytes"], true],
+  );
 });
 
 Deno.test("ClientSession.isMidRequest is false while requests wait for the node", async () => {

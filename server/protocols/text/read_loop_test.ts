@@ -156,11 +156,10 @@ Deno.test("ClientSession.finish() responds to a PUT, then closes", async () => {
   connection.requests("PUT a 2"); // never read
   broker.waiting[0]!.resolve(0);
   await ended;
-  assert.deepEqual([connection.responses, broker.short, connection.isClosed], [
-    ["OK"],
-    ["a: 1"],
-    true,
-  ]);
+  assert.deepEqual(
+    [connection.responses, broker.short, connection.isClosed],
+    [["OK"], ["a: 1"], true],
+  );
 });
 
 Deno.test("ClientSession.end() sends no reason while a PUT is in flight", async () => {

@@ -67,10 +67,10 @@ Deno.test("Fences persists a power loss until the uncertain segments are determi
   assert.equal(third.hasUnclearedPowerLoss, false);
   drive.kill();
   const last = await settle(open("boot 2"));
-  assert.deepEqual([last.hasUnclearedPowerLoss, last.isUncertain(logNameOf(target))], [
-    false,
-    true,
-  ]);
+  assert.deepEqual(
+    [last.hasUnclearedPowerLoss, last.isUncertain(logNameOf(target))],
+    [false, true],
+  );
 });
 
 Deno.test("Fences uses the fsync policy at the time of the power loss, not the current setting", async () => {
@@ -80,10 +80,10 @@ Deno.test("Fences uses the fsync policy at the time of the power loss, not the c
     drive.crash("lost");
     for (const now of ["each", "none"] as const) {
       const { hasUnclearedPowerLoss, wasSynced } = await settle(open("boot 2", now));
-      assert.deepEqual({ hasUnclearedPowerLoss, wasSynced }, {
-        hasUnclearedPowerLoss: true,
-        wasSynced: before === "each",
-      });
+      assert.deepEqual(
+        { hasUnclearedPowerLoss, wasSynced },
+        { hasUnclearedPowerLoss: true, wasSynced: before === "each" },
+      );
       drive.kill();
     }
   }
@@ -97,11 +97,10 @@ Deno.test("Fences opens on a full disk, and syncs when space is free", async () 
     drive.fail({ op: "write", code: "NoSpace", times: 1000, file });
   }
   const again = await settle(open("boot 1"));
-  assert.deepEqual([again.isWritten, again.hasUnclearedPowerLoss, again.isCertain], [
-    false,
-    false,
-    true,
-  ]);
+  assert.deepEqual(
+    [again.isWritten, again.hasUnclearedPowerLoss, again.isCertain],
+    [false, false, true],
+  );
   for (let attempt = 0; attempt < 3; attempt++) {
     await assert.rejects(settle(again.renew([target], () => false)), { name: "DiskFullError" });
     assert.equal(again.isWritten, false);
@@ -120,10 +119,10 @@ Deno.test("Concurrently requested fences become durable atomically, and can be r
   const addAll = () => settle(Promise.allSettled(targets.map((each) => fences.add(each))));
   drive.fail({ op: "write", code: "NoSpace", times: 1000 });
   assert.deepEqual((await addAll()).map(({ status }) => status), Array(3).fill("rejected"));
-  assert.deepEqual([fences.fenced, targets.every((each) => fences.has(logNameOf(each)))], [
-    [],
-    true,
-  ]);
+  assert.deepEqual(
+    [fences.fenced, targets.every((each) => fences.has(logNameOf(each)))],
+    [[], true],
+  );
   drive.clearFaults();
   assert.deepEqual((await addAll()).map(({ status }) => status), Array(3).fill("fulfilled"));
   drive.crash("lost");

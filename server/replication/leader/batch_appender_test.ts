@@ -172,10 +172,10 @@ Deno.test("BatchAppender.append() stores a retried batch if the log rolled back 
 
 Deno.test("BatchAppender.carryOver() preserves producer state when its segment is deleted", async () => {
   const { batches, clock, inherited, writer } = await setUp();
-  inherited.replay({ producerId: 7n, producerEpoch: 0, baseSequence: 4, recordCount: 2 }, {
-    offset: 50,
-    nowMs: 0,
-  });
+  inherited.replay(
+    { producerId: 7n, producerEpoch: 0, baseSequence: 4, recordCount: 2 },
+    { offset: 50, nowMs: 0 },
+  );
   await clock.settle(batches.carryOver());
   const read = readProducers(new BoundedLog(writer.log, writer.log.endPosition), {
     baseOffset: BASE,
@@ -424,10 +424,13 @@ Deno.test("BatchAppender detects duplicates and gaps after its table was evicted
   const [repeated, gap, next] = await append(of(1), of(3), of(2));
   assert.deepEqual([repeated, next], [BASE + 1, BASE + 2]);
   assert(gap instanceof OutOfOrderSequenceError);
-  assert.deepEqual([
-    await limitUsage(budget, "partition_producers"),
-    await partValue(budget, "walrus_producer_state_evictions_total"),
-  ], [budget.usedBytes, 1]);
+  assert.deepEqual(
+    [
+      await limitUsage(budget, "partition_producers"),
+      await partValue(budget, "walrus_producer_state_evictions_total"),
+    ],
+    [budget.usedBytes, 1],
+  );
   batches.close();
   await append(of(3));
   assert.equal(budget.usedBytes, 0);

@@ -26,10 +26,13 @@ Deno.test("ProducerBudget evicts the least recently used tables, and only as man
   // An active table is retained, even above the limit.
   use(4, 1000);
   assert.deepEqual([dropped, budget.usedBytes], [[2, 3, 0], 1100]);
-  assert.deepEqual([
-    await limitUsage(budget, "partition_producers"),
-    await partValue(budget, "walrus_producer_state_evictions_total"),
-  ], [1000, 3]);
+  assert.deepEqual(
+    [
+      await limitUsage(budget, "partition_producers"),
+      await partValue(budget, "walrus_producer_state_evictions_total"),
+    ],
+    [1000, 3],
+  );
 });
 
 /** Holds about 1,000 producers with one batch each. */
@@ -98,10 +101,10 @@ Deno.test("ProducerBudget bounds a flood, and retains other users, steady produc
   for (let baseSequence = 0; baseSequence < 5; baseSequence++) send(2, { baseSequence });
   for (const [id, openFrom] of [[4, 0], [8, null]] as const) {
     for (let baseSequence = 0; baseSequence < 5; baseSequence++) send(id, { baseSequence });
-    table.recordTransaction({ producerId: BigInt(id), producerEpoch: 0, transaction: 1n }, {
-      openFrom,
-      nowMs: 0,
-    });
+    table.recordTransaction(
+      { producerId: BigInt(id), producerEpoch: 0, transaction: 1n },
+      { openFrom, nowMs: 0 },
+    );
   }
   const lastId = await run({ perSecond: 100, seconds: 290 });
   assert.ok(budget.usedBytes < 6.6 * POOL_BYTES, `${budget.usedBytes} bytes`);
@@ -109,12 +112,10 @@ Deno.test("ProducerBudget bounds a flood, and retains other users, steady produc
   for (let id = 1e6; send(id) === false; id++) assert.ok(id < 1e6 + 10, "only a few are due");
   assert.deepEqual([send(101), send(lastId), send(3, { tag: 2 })], [true, "refused", false]);
   await run({ perSecond: 1, seconds: 100 });
-  assert.deepEqual([send(1, { tag: 2 }), send(2), send(4), send(lastId)], [
-    true,
-    true,
-    true,
-    false,
-  ]);
+  assert.deepEqual(
+    [send(1, { tag: 2 }), send(2), send(4), send(lastId)],
+    [true, true, true, false],
+  );
   assert.equal(table.transactionOf(8n), null);
 });
 

@@ -474,9 +474,11 @@ export class Segments {
       if (unpinning.mustSeal) await segment.seal();
     } catch (error) {
       if (segment.hasEnded || segment.isSealingLocally) return;
-      this.#context.warnings.add("notUnpinned", { partition, segment: segment.number }, {
-        reason: (error as Error).message,
-      });
+      this.#context.warnings.add(
+        "notUnpinned",
+        { partition, segment: segment.number },
+        { reason: (error as Error).message },
+      );
     }
   }
 

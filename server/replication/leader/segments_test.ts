@@ -103,36 +103,39 @@ class Lone {
         return Promise.resolve();
       },
     } as Partial<SegmentContext["metadata"]> as SegmentContext["metadata"];
-    lone.segments = new Segments({
-      timeouts: DEFAULT_TIMEOUTS,
-      random: NO_JITTER,
-      nodeId: 1,
-      nodeEpoch: "epoch",
-      store,
-      leases: { isValid: true } as Leases,
-      leadershipChecks: { request: () => CONFIRMED },
-      metadata,
-      clock,
-      crc32c: crc32cByTables,
-      logger: {
-        ...silentLogger,
-        log: (_level, line) => {
-          lone.log.push(line);
+    lone.segments = new Segments(
+      {
+        timeouts: DEFAULT_TIMEOUTS,
+        random: NO_JITTER,
+        nodeId: 1,
+        nodeEpoch: "epoch",
+        store,
+        leases: { isValid: true } as Leases,
+        leadershipChecks: { request: () => CONFIRMED },
+        metadata,
+        clock,
+        crc32c: crc32cByTables,
+        logger: {
+          ...silentLogger,
+          log: (_level, line) => {
+            lone.log.push(line);
+          },
         },
+        meter: new AppendMeter(),
+        producerBudget: new ProducerBudget(clock, Infinity),
+        diskSpace,
+        limits: { entries: 1000, bytes: 1_000_000 },
+        link,
+        placeNext: (_, wanted) => {
+          const leader = wanted?.leader ?? lone.nextLeader;
+          return { leader, replicas: [leader] };
+        },
+        isClusterDiskFull: () => false,
+        sourceOf: () => ({ read: NEVER }),
+        onReadable: () => {},
       },
-      meter: new AppendMeter(),
-      producerBudget: new ProducerBudget(clock, Infinity),
-      diskSpace,
-      limits: { entries: 1000, bytes: 1_000_000 },
-      link,
-      placeNext: (_, wanted) => {
-        const leader = wanted?.leader ?? lone.nextLeader;
-        return { leader, replicas: [leader] };
-      },
-      isClusterDiskFull: () => false,
-      sourceOf: () => ({ read: NEVER }),
-      onReadable: () => {},
-    }, { replicas, fences, jobs: lone.jobs });
+      { replicas, fences, jobs: lone.jobs },
+    );
     replicas.start();
     lone.segments.start();
     await clock.runFor(100);

@@ -117,17 +117,20 @@ function fullLink(link: Link): RecoveryLink {
 }
 
 function recoveryOf(metadata: Metadata, link: Link, clock: SimClock) {
-  return recoverSegment({
-    ...HEALTHY,
-    timeouts: DEFAULT_TIMEOUTS,
-    metadata,
-    link: fullLink(link),
-    waitedMs: () => clock.nowMs(),
-    stampMs: () => clock.wallMs(),
-    timers: new SharedTimers(clock),
-    logger: silentLogger,
-    placeNext: () => ({ leader: 2, replicas: [2, 3] }),
-  }, { partition: "t", segment: 1 });
+  return recoverSegment(
+    {
+      ...HEALTHY,
+      timeouts: DEFAULT_TIMEOUTS,
+      metadata,
+      link: fullLink(link),
+      waitedMs: () => clock.nowMs(),
+      stampMs: () => clock.wallMs(),
+      timers: new SharedTimers(clock),
+      logger: silentLogger,
+      placeNext: () => ({ leader: 2, replicas: [2, 3] }),
+    },
+    { partition: "t", segment: 1 },
+  );
 }
 
 Deno.test("recoverSegment() begins, fences, copies the missing tail, and only then seals", async () => {

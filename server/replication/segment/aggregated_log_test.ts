@@ -11,9 +11,10 @@ Deno.test("AggregatedLog logs a few events individually, and many as one line", 
       lines.push([line, fields]);
     },
   } as Partial<Logger> as Logger;
-  const log = new AggregatedLog({ clock, logger }, {
-    sealed: { level: "info", one: "a seal", many: "seals" },
-  });
+  const log = new AggregatedLog(
+    { clock, logger },
+    { sealed: { level: "info", one: "a seal", many: "seals" } },
+  );
   const add = (segment: number) =>
     log.add("sealed", { partition: "t", segment }, { reason: "full" });
   add(1);

@@ -540,10 +540,10 @@ export class ProducerTable {
         };
         const offset = reader.u64();
         const maxTimestampMs = (count & HAS_TIMES) === 0 ? -1 : reader.u64() - 1;
-        table.replay({ ...batch, hasAppendTime: true, maxTimestampMs }, {
-          offset,
-          nowMs: lastSeenMs,
-        });
+        table.replay(
+          { ...batch, hasAppendTime: true, maxTimestampMs },
+          { offset, nowMs: lastSeenMs },
+        );
       }
       if (producer.last !== null) producer.last.mayLeaveGap = (count & MAY_LEAVE_GAP) !== 0;
       if ((count & HAS_TAG) !== 0) producer.tag = wrapInt32(reader.u32());

@@ -249,10 +249,10 @@ Deno.test("A full ProducerTable keeps each key for five minutes, and refuses the
   let table = new ProducerTable();
   const accept = (id: number, { tag = 0, nowMs = id, baseSequence = 7 } = {}) => {
     const batch = { ...batchOf(baseSequence, 1, { id: BigInt(id) }), leaderEpoch: tag };
-    const offset = table.accept({ ...batch, baseOffset: SEQUENCE_HINTS.isOldest }, {
-      offset: nowMs,
-      nowMs,
-    });
+    const offset = table.accept(
+      { ...batch, baseOffset: SEQUENCE_HINTS.isOldest },
+      { offset: nowMs, nowMs },
+    );
     table.commit();
     return offset;
   };

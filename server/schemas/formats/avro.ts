@@ -64,10 +64,10 @@ Reflect.set(Object.getPrototypeOf(LONG), "_read", (tap: Tap) => {
 // library trusts that count, so a few bytes could exhaust the time or memory of the sandbox
 // process, which would then have to be restarted.
 for (
-  const [{ prototype }, member] of [[avro.types.ArrayType, "itemsType"], [
-    avro.types.MapType,
-    "valuesType",
-  ]] as const
+  const [{ prototype }, member] of [
+    [avro.types.ArrayType, "itemsType"],
+    [avro.types.MapType, "valuesType"],
+  ] as const
 ) {
   const read = Reflect.get(prototype, "_read");
   Reflect.set(

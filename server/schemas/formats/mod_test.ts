@@ -78,15 +78,16 @@ Deno.test("Avro's scalars are exact in both directions", () => {
 });
 
 Deno.test("Avro has references, recursion and defaults, and an error names the field", () => {
-  const fields = [{ name: "prices", type: { type: "array", items: "shop.Money" } }, {
-    name: "next",
-    type: ["Order", "null"],
-    default: null,
-  }];
+  const fields = [
+    { name: "prices", type: { type: "array", items: "shop.Money" } },
+    { name: "next", type: ["Order", "null"], default: null },
+  ];
   const amount = { type: "bytes", logicalType: "decimal", precision: 4, scale: 2 };
-  const { decode, encode } = codecOf("AVRO", { type: "record", name: "Order", fields }, {
-    "shop.Money": avroRecord("shop.Money", { amount }),
-  });
+  const { decode, encode } = codecOf(
+    "AVRO",
+    { type: "record", name: "Order", fields },
+    { "shop.Money": avroRecord("shop.Money", { amount }) },
+  );
   assert.equal(
     decode(encode('{"prices":[{"amount":0}],"next":{"Order":{"prices":[]}}}')),
     '{"prices":[{"amount":0.00}],"next":{"prices":[],"next":null}}',
@@ -251,9 +252,11 @@ Deno.test("JSON Schema finds a reference by its name or its $id", () => {
 
 Deno.test("JSON Schema applies a reference of a newer draft", () => {
   const $schema = "https://json-schema.org/draft/2020-12/schema";
-  const { encode } = codecOf("JSON", { $ref: "tuple" }, {
-    tuple: { $schema, prefixItems: [{ type: "number" }] },
-  });
+  const { encode } = codecOf(
+    "JSON",
+    { $ref: "tuple" },
+    { tuple: { $schema, prefixItems: [{ type: "number" }] } },
+  );
   assert.equal(encode("[1]"), "5b315d");
   assert.throws(() => encode("[true]"), /Expected "number"/);
 });
@@ -277,10 +280,10 @@ Deno.test("Avro names the record of a union, and accepts the schemas that Java d
   const event = (name: string) => ({ ...avroRecord(name, { id: "int" }), namespace: "a$b" });
   const events = codecOf("AVRO", ["null", event("Opened"), event("Closed")]);
   assert.equal(events.decode("040e"), '{"a$b.Closed":{"id":7}}');
-  assert.deepEqual([events.encode(events.decode("040e")), events.encode('{"id":7}')], [
-    "040e",
-    "020e",
-  ]);
+  assert.deepEqual(
+    [events.encode(events.decode("040e")), events.encode('{"id":7}')],
+    ["040e", "020e"],
+  );
   const id = { type: "fixed", name: "Id", namespace: "", size: 16, logicalType: "uuid" };
   const fields = [id, "Id", { type: "Id" }]
     .map((type, at) => ({ name: `f${at}`, type, order: "IGNORE" }));

@@ -232,12 +232,10 @@ function records() {
       control.encodeStep(before, { step: { ...producer, isBegin, aborts: null }, transactions })
     ),
     markers: [true, false].map((isCommit) =>
-      encodeMarker({ ...producer, isCommit }, {
-        offset: 1,
-        timestampMs: 2,
-        leaderEpoch: 3,
-        crc32c: crc,
-      })
+      encodeMarker(
+        { ...producer, isCommit },
+        { offset: 1, timestampMs: 2, leaderEpoch: 3, crc32c: crc },
+      )
     ),
     queues: [true, false].map((isChange) =>
       control.encodeQueuesRecords(before, {

@@ -179,9 +179,10 @@ export async function restoreCluster(
   const { bucket, clock, random, shape } = site;
   const { drive } = site.machines[0]!;
   const run = async () => {
-    const backup = await Backup.open({ store: bucket.store(), clock, crc32c }, {
-      clusterId: frozen.clusterId,
-    });
+    const backup = await Backup.open(
+      { store: bucket.store(), clock, crc32c },
+      { clusterId: frozen.clusterId },
+    );
     const plan = await planRestore(backup, {});
     onPlan?.(plan.state);
     const world = { disk: drive.mount(), clock, random, crc32c };

@@ -356,11 +356,15 @@ async function transactions(site: Site): Promise<FeatureContents> {
   const last = await append(site, { topic, value: "plain" });
   const restored: Contents = [["messages", topic, [first, last]]];
   return {
-    opened: [["messages", topic, [first]], ["commit", "open", [topic]], ["messages", topic, [
-      first,
-      "4 k=open",
-      last,
-    ]]],
+    opened: [
+      ["messages", topic, [first]],
+      ["commit", "open", [topic]],
+      ["messages", topic, [
+        first,
+        "4 k=open",
+        last,
+      ]],
+    ],
     restored,
     restoredLater: restored,
   };
@@ -399,9 +403,12 @@ async function queue(site: Site): Promise<FeatureContents> {
   const path = `/v1/topics/${topic}/queues/${QUEUE.queue}`;
   const someDue: Contents[number] = ["acquire", "5.5", [2, 3, 4, 5, 10]];
   return {
-    always: [["http", `${path}/dead-letters`, {
-      json: { deadLetters: [{ offset: 1, attempts: 1, preview: "v1" }] },
-    }], ["queueSettings", QUEUE.queue, settings]],
+    always: [
+      ["http", `${path}/dead-letters`, {
+        json: { deadLetters: [{ offset: 1, attempts: 1, preview: "v1" }] },
+      }],
+      ["queueSettings", QUEUE.queue, settings],
+    ],
     opened: [["acquire", "0", [10]], someDue],
     restored: [someDue],
     restoredLater: [["acquire", "0", [2, ...delayed, 10]]],
@@ -596,10 +603,10 @@ async function mirror(site: Site): Promise<FeatureContents> {
         ...spec,
         state: "paused",
         promotedTopics: 1,
-        topics: [{ name: "copied", stoppedPartitions: 0 }, {
-          name: "stopped",
-          stoppedPartitions: 1,
-        }],
+        topics: [
+          { name: "copied", stoppedPartitions: 0 },
+          { name: "stopped", stoppedPartitions: 1 },
+        ],
       }],
       ["messages", "copied", ["1 k=v1"]],
       ["messages", "promoted", ["0 k=v0", "1 k=v1"]],

@@ -140,15 +140,19 @@ function classicMember(n: number): Arbitrary<RequestStep> {
     [2, offsetCommit({ memberId, groupInstanceId, generationIdOrMemberEpoch: generationId })],
     [
       1,
-      request("LeaveGroup", { ...member, members: some({ memberId, groupInstanceId }) }, {
-        learn(known) {
-          // A static member gets no id before it joins.
-          const id = known.get("memberId 1");
-          if (id !== undefined && id !== known.get("joined 1")) {
-            known.set("left before joining", true);
-          }
+      request(
+        "LeaveGroup",
+        { ...member, members: some({ memberId, groupInstanceId }) },
+        {
+          learn(known) {
+            // A static member gets no id before it joins.
+            const id = known.get("memberId 1");
+            if (id !== undefined && id !== known.get("joined 1")) {
+              known.set("left before joining", true);
+            }
+          },
         },
-      }),
+      ),
     ],
   );
 }
@@ -192,10 +196,13 @@ function consumerMember(n: number): Arbitrary<RequestStep> {
       heartbeat({
         memberEpoch: 0,
         rebalanceTimeoutMs: mostly(LONG_MS, -1),
-        subscribedTopicNames: mostly([named("a")], [], null, [named("missing")], [
-          named("a"),
-          named("a"),
-        ]),
+        subscribedTopicNames: mostly(
+          [named("a")],
+          [],
+          null,
+          [named("missing")],
+          [named("a"), named("a")],
+        ),
         serverAssignor: mostly(null, "uniform", "range", "", "nonsense"),
         rackId: mostly(null, ""),
         topicPartitions: mostly([], null),

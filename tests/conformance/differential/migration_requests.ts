@@ -121,12 +121,16 @@ const PRODUCER = {
 };
 /** A rejected commit would begin a transaction only on Kafka. So one is open from the start. */
 const BEGIN_TRANSACTION = [
-  fixed("InitProducerId", { transactionalId: named("id"), transactionTimeoutMs: LONG_MS }, {
-    learn: (known, { producerId }) => known.set("producerId", producerId),
-  }),
-  fixed("AddOffsetsToTxn", { ...PRODUCER, groupId }, {
-    learn: (known) => known.set("transaction stays open", true),
-  }),
+  fixed(
+    "InitProducerId",
+    { transactionalId: named("id"), transactionTimeoutMs: LONG_MS },
+    { learn: (known, { producerId }) => known.set("producerId", producerId) },
+  ),
+  fixed(
+    "AddOffsetsToTxn",
+    { ...PRODUCER, groupId },
+    { learn: (known) => known.set("transaction stays open", true) },
+  ),
 ];
 
 const ADMIN = anyOf(

@@ -79,14 +79,18 @@ function produce(
     })
   );
   const topicData = [{ name: named("a"), partitionData: [{ index: 0, records }] }];
-  return request("Produce", { transactionalId, acks: -1, timeoutMs, topicData }, {
-    ...options,
-    learn(known, { responses }) {
-      if (responses[0].partitionResponses[0].errorCode !== 0) return;
-      known.set("has stored batch", true);
-      known.set("sequence", Math.max(known.get("sequence"), known.get("sent sequence") + 1));
+  return request(
+    "Produce",
+    { transactionalId, acks: -1, timeoutMs, topicData },
+    {
+      ...options,
+      learn(known, { responses }) {
+        if (responses[0].partitionResponses[0].errorCode !== 0) return;
+        known.set("has stored batch", true);
+        known.set("sequence", Math.max(known.get("sequence"), known.get("sent sequence") + 1));
+      },
     },
-  });
+  );
 }
 
 const DESCRIBE_PRODUCERS = request("DescribeProducers", {
@@ -109,11 +113,11 @@ export const IDEMPOTENCE: Area = {
     [1, DESCRIBE_PRODUCERS],
     [
       1,
-      request("InitProducerId", {
-        ...PRODUCER,
-        transactionalId: null,
-        transactionTimeoutMs: anyOf(-1, 0),
-      }, { learn }),
+      request(
+        "InitProducerId",
+        { ...PRODUCER, transactionalId: null, transactionTimeoutMs: anyOf(-1, 0) },
+        { learn },
+      ),
     ],
   ),
 };
@@ -144,12 +148,11 @@ export function transactions(version: RequestStep["version"]): Area {
       [2 * addWeight, request("AddOffsetsToTxn", { ...PRODUCER, groupId })],
       [
         2,
-        request("TxnOffsetCommit", {
-          ...PRODUCER,
-          groupId,
-          generationIdOrMemberEpoch: mostly(-1, 0),
-          topics: COMMITTED,
-        }, { version }),
+        request(
+          "TxnOffsetCommit",
+          { ...PRODUCER, groupId, generationIdOrMemberEpoch: mostly(-1, 0), topics: COMMITTED },
+          { version },
+        ),
       ],
       [4, request("EndTxn", { ...PRODUCER, committed: fc.boolean() }, { version, learn })],
       [1, request("InitProducerId", anyOf(init, { ...PRODUCER, ...init }), { learn })],

@@ -90,12 +90,15 @@ export function openWalrusOn(
   wrap = (disk: Disk): Disk => disk,
 ): Promise<Walrus> {
   drive.kill();
-  return Walrus.openIn({
-    disk: wrap(drive.mount()),
-    clock: new RealClock(),
-    random: new RealRandom(),
-    logger: silentLogger,
-  }, { bootId: "boot", ...options });
+  return Walrus.openIn(
+    {
+      disk: wrap(drive.mount()),
+      clock: new RealClock(),
+      random: new RealRandom(),
+      logger: silentLogger,
+    },
+    { bootId: "boot", ...options },
+  );
 }
 
 /** Consumes a topic to the end. */

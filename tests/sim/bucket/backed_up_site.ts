@@ -203,12 +203,15 @@ export class BackedUpSite extends Site {
     }
     const { dateErrorMs } = this.bucket;
     const { prefix, history } = this;
-    const site = new RestoredSite({
-      random: this.random.fork(`restore ${this.restores.whole + this.restores.partial}`),
-      shape: { ...this.shape, nodes },
-      history,
-      onLine: this.#onLine && ((line) => this.#onLine!(`restored: ${line}`)),
-    }, { objects, prefix, dateErrorMs, wallMs: this.clock.wallMs() + laterMs });
+    const site = new RestoredSite(
+      {
+        random: this.random.fork(`restore ${this.restores.whole + this.restores.partial}`),
+        shape: { ...this.shape, nodes },
+        history,
+        onLine: this.#onLine && ((line) => this.#onLine!(`restored: ${line}`)),
+      },
+      { objects, prefix, dateErrorMs, wallMs: this.clock.wallMs() + laterMs },
+    );
     try {
       return await this.#restoreAt(site, options, vanished);
     } catch (error) {

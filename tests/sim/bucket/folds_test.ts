@@ -145,11 +145,10 @@ Deno.test("Folded segments are found by offset, timestamp and leader epoch, and 
   assert.deepEqual(await keys(6), upTo(36, 6));
   const offsetAt = async (time: number | "largest") =>
     (await call((broker) => broker.offsetForTime("t", time)))?.offset;
-  assert.deepEqual([await offsetAt(0), await offsetAt(1026), await offsetAt("largest")], [
-    0,
-    26,
-    35,
-  ]);
+  assert.deepEqual(
+    [await offsetAt(0), await offsetAt(1026), await offsetAt("largest")],
+    [0, 26, 35],
+  );
   const spec = { offset: 21, count: 1, maxBytes: 1000 };
   assert.equal((await call((broker) => broker.fetch("t", spec))).segment, 6);
   const state = await call((broker) => broker.state("t"));

@@ -57,10 +57,11 @@ async function backedUp(seed: string, settings = "", nodes = 1, more: Partial<Sh
     await planRestore(await Backup.open({ store, clock, crc32c }, { clusterId }), options);
   const write = async (disk: Disk, options = {}) => {
     try {
-      return await restore(await plan(options), { disk, clock, random }, {
-        nodeId: 1,
-        limits: shape.storage,
-      });
+      return await restore(
+        await plan(options),
+        { disk, clock, random },
+        { nodeId: 1, limits: shape.storage },
+      );
     } finally {
       await disk.close();
     }

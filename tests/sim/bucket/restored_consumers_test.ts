@@ -80,11 +80,10 @@ Deno.test("A running group continues in a restored topic, and so does GET", asyn
   assert.equal(await ask("GET t"), "OK 2");
   const epoch = leaderEpochOf(partition());
   await (await deleteAndSend()).complete();
-  assert.deepEqual([await offsetOf("behind"), await offsetOf("g"), await offsetOf("ahead")], [
-    2,
-    6,
-    10,
-  ]);
+  assert.deepEqual(
+    [await offsetOf("behind"), await offsetOf("g"), await offsetOf("ahead")],
+    [2, 6, 10],
+  );
   assert.equal(await ask("GET t"), "OK 3");
   const endOf = async (at: number) =>
     (await call((broker) => broker.offsetForLeaderEpoch("t", at))).endOffset;

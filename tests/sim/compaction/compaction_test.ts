@@ -257,11 +257,10 @@ Deno.test("A key lookup finds a value in any partition, and can wait for the nex
   };
   await write("b=1 gone=1 ab=1");
   await write("a=2", { partition: "t/1" });
-  assert.deepEqual([await valueOf("a"), await valueOf("b"), await valueOf("c")], [
-    "2 in 1",
-    "1 in 0",
-    null,
-  ]);
+  assert.deepEqual(
+    [await valueOf("a"), await valueOf("b"), await valueOf("c")],
+    ["2 in 1", "1 in 0", null],
+  );
 
   const { stamp } = await newest("c");
   const wait = { stamp, waitMs: 30_000, signal: new AbortController().signal };

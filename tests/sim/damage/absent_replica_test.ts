@@ -38,9 +38,8 @@ Deno.test("Any majority serves after a power loss in the middle of writes, and t
     const majority = random.shuffled(cluster.machines).slice(nodes >> 1);
     for (const machine of majority) machine.start();
     await cluster.wait(SETTLE_MS);
-    tornCount += majority.filter(({ node }) =>
-      node!.inspect().store.recovery.torn.length > 0
-    ).length;
+    tornCount +=
+      majority.filter(({ node }) => node!.inspect().store.recovery.torn.length > 0).length;
     assert.ok(
       !cluster.partition().segments.some((each) => each.isSealing || each.mayHaveLost),
       note,

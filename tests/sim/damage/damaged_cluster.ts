@@ -91,18 +91,22 @@ export async function damagedCluster(seed: string, settings = "", shape: Partial
         await Deno.writeFile(`${dataDir}/${name}`, drive.copyFile(name));
       }
       let out = "";
-      await runDump("t", { dataDir, tails }, {
-        isTerminal: false,
-        paint,
-        paintError: paint,
-        out: (text) => {
-          out += text;
+      await runDump(
+        "t",
+        { dataDir, tails },
+        {
+          isTerminal: false,
+          paint,
+          paintError: paint,
+          out: (text) => {
+            out += text;
+          },
+          outBytes: (bytes) => {
+            out += new TextDecoder().decode(bytes);
+          },
+          error: () => {},
         },
-        outBytes: (bytes) => {
-          out += new TextDecoder().decode(bytes);
-        },
-        error: () => {},
-      }).finally(() => Deno.remove(dataDir, { recursive: true }));
+      ).finally(() => Deno.remove(dataDir, { recursive: true }));
       return out.split("\n").slice(0, -1);
     },
     check: () => call(checkOf),

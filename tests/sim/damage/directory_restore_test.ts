@@ -251,9 +251,10 @@ for (const flips of [1, 8]) {
       }
     }
     assert.equal((await restore(cluster)).isDamaged, flips > 1);
-    assert.deepEqual([...machine.node!.inspect().metadata.users.byName.keys()], [
-      flips > 1 ? LOCK_USER : "administrator",
-    ]);
+    assert.deepEqual(
+      [...machine.node!.inspect().metadata.users.byName.keys()],
+      [flips > 1 ? LOCK_USER : "administrator"],
+    );
     assert.equal(cluster.partition().deleteRecordsOffset, 6);
     cluster.finish();
   });
@@ -275,9 +276,10 @@ async function committedInBackup({ bucket, clock, machines }: DamagedCluster): P
   const { clusterId } = JSON.parse(
     new TextDecoder().decode(machines[0]!.drive.copyFile("node.json")),
   );
-  const backup = await Backup.open({ store: bucket.store("restore"), clock, crc32c }, {
-    clusterId,
-  });
+  const backup = await Backup.open(
+    { store: bucket.store("restore"), clock, crc32c },
+    { clusterId },
+  );
   const plan = await planRestore(backup, {});
   const offsets: number[] = [];
   await readCommitted(plan, { segments: wantedOf(plan.partitions[0]!) }, (records) => {
@@ -354,10 +356,10 @@ for (const offsetsTopic of ["lost", "ahead"]) {
         },
       });
       const { messages } = await cluster.consume();
-      assert.deepEqual([messages.get(0), messages.get(3)], [
-        isCommit ? "both" : undefined,
-        valueOf(2),
-      ]);
+      assert.deepEqual(
+        [messages.get(0), messages.get(3)],
+        [isCommit ? "both" : undefined, valueOf(2)],
+      );
       cluster.finish();
     });
   }

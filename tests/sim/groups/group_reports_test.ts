@@ -46,7 +46,7 @@ Deno.test("Any node describes groups, and resets and deletes empty groups", asyn
   const coordinator = machines.find(({ nodeId }) =>
     machines[0]!.node!.inspect().metadata.partitions.get(INTERNAL_OFFSETS_TOPIC)!.segments.at(-1)!
       .leader ===
-      nodeId
+    nodeId
   )!;
   const consumer = await clock.settle(
     SimKafkaClient.connect({ clock, network }, "client", coordinator.host),

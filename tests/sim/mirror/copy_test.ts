@@ -25,10 +25,10 @@ async function stoppedBy(pair: ClusterPair, change: () => Promise<unknown>): Pro
   assert.deepEqual([...(await readAll(pair.target, "t")).messages.values()], ["a", "b"]);
   const { metadata } = machine!.node!.inspect();
   const decoded = decodeSnapshot(encodeSnapshot(metadata));
-  assert.deepEqual([decoded.mirrors, decoded.topics.get("t")!.mirror], [
-    metadata.mirrors,
-    metadata.topics.get("t")!.mirror,
-  ]);
+  assert.deepEqual(
+    [decoded.mirrors, decoded.topics.get("t")!.mirror],
+    [metadata.mirrors, metadata.topics.get("t")!.mirror],
+  );
   const [problem] = mirrorProblems(await administer((broker) => broker.allStatuses()));
   assert.equal(problem!.severity, "error");
   return `${problem!.text}. ${problem!.advice}`;
@@ -68,10 +68,10 @@ Deno.test("A mirror follows start offsets, settings, new partitions and new topi
   await target.clock.runFor(12_000);
   await pair.assertCopied("t", "t/1", "new");
   const topics = target.machines[0]!.node!.broker.describeTopics();
-  assert.deepEqual(topics.map(({ name, settings }) => [name, settings["retention.ms"]]), [[
-    "t",
-    "9000000",
-  ], ["new", "-1"]]);
+  assert.deepEqual(topics.map(({ name, settings }) => [name, settings["retention.ms"]]), [
+    ["t", "9000000"],
+    ["new", "-1"],
+  ]);
   pair.finish();
 });
 

@@ -113,7 +113,7 @@ class Migration {
     for (const partition of PARTITIONS) {
       if (
         await target.administer((broker) => broker.describeTopic(topicOfPartition(partition))) ===
-          null
+        null
       ) continue;
       await target.administer((broker) =>
         broker.openAppends().append(partition, batchOf(this.#values()))

@@ -124,7 +124,7 @@ export class AgedSteps {
     const trimmedBytes = held * aged.logsOf(1).next().value!.bytes;
     const isFreed = ({ drive, node }: Machine) =>
       drive.capacityBytes - drive.usedBytes + node!.inspect().store.unusedBytes >=
-        0.9 * trimmedBytes;
+      0.9 * trimmedBytes;
     await this.#until("the space is free", () => this.#old.every(isFreed));
     await this.#insist(first, fill);
     await this.#insist(first, (broker) => broker.deleteTopic("filler"));

@@ -59,9 +59,11 @@ const KINDS: Record<string, Kind> = {
   "ACLs": {
     versionOf: userVersion,
     change: ({ users }, expected, value) =>
-      users.alterAcls("ann", {
-        add: [{ operation: "read", resource: "topic", name: `t${value}`, isPrefix: false }],
-      }, { expected }),
+      users.alterAcls(
+        "ann",
+        { add: [{ operation: "read", resource: "topic", name: `t${value}`, isPrefix: false }] },
+        { expected },
+      ),
   },
   "group": {
     versionOf: async (broker) => (await broker.groupReports("g"))[0]!.version!,

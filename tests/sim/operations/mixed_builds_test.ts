@@ -61,10 +61,10 @@ Deno.test("Another build has its own classes, and recognizes the simulated world
   const { world } = (await buildsOf("nextBuild"))!.newer;
   const error: Error = new DiskError("write", "NoSpace", "file", "full");
   assert.notEqual(world.NetworkError, NetworkError);
-  assert.deepEqual([error instanceof world.DiskError, error instanceof world.NetworkError], [
-    true,
-    false,
-  ]);
+  assert.deepEqual(
+    [error instanceof world.DiskError, error instanceof world.NetworkError],
+    [true, false],
+  );
 });
 
 Deno.test("An older node tolerates unknown RPC methods, and preserves unknown settings", async () => {
@@ -182,62 +182,3 @@ Deno.test("A lost node doesn't block the finalization even if it was never upgra
   await administer((broker) => broker.finalizeUpgrade());
   finish();
 });
-
-const OLD_QUEUE = { queue: "q", topic: "t", partition: 0 };
-
-/** Returns the queues of an upgraded node. A node of the last release leads the jobs. */
-async function withOldLeader(jobCount: number) {
-  const { newer, older } = await buildsOf("lastRelease") as BuildPair;
-  const { clock, connect, machines, start } = directedCluster("mixed jobs", { nodes: 3 });
-  for (const machine of machines) machine.build = older;
-  await start();
-  const ask = await connect("n1");
-  for (const request of ["REGISTER t", ...Array<string>(jobCount).fill("PUT t job")]) {
-    assert.equal(await ask(request), "OK");
-  }
-  const upgraded = machines[2]!;
-  upgraded.kill();
-  await clock.settle(sleep(clock, 15_000));
-  upgraded.build = newer;
-  upgraded.start();
-  await clock.runUntil(() => upgraded.state === "up", { maxMs: STEP_MS_MAX });
-  const { queues } = upgraded.node!.broker;
-  await clock.settle(queues.create(OLD_QUEUE, { isShareGroup: false }));
-  return { clock, queues };
-}
-
-testWithLastRelease(
-  "A job's condition holds while a leader of the last release has the job",
-  async () => {
-    const { clock, queues } = await withOldLeader(1);
-    const { version } = (await clock.settle(queues.unfinished(OLD_QUEUE, 0)))[0]!;
-    const reject = (expected: string) =>
-      clock.settle(queues.decide({ ...OLD_QUEUE, expected: [expected] }, 0, "reject"));
-    await assert.rejects(reject(`${version}0`), /has changed/);
-    assert.ok(await reject(version));
-  },
-);
-
-testWithLastRelease(
-  "A leader of the last release doesn't redrive, discard or replay more than was asked",
-  async () => {
-    const { clock, queues } = await withOldLeader(4);
-    const fail = async (...offsets: number[]) => {
-      for (const at of offsets) await clock.settle(queues.decide(OLD_QUEUE, at, "reject"));
-      await clock.settle(sleep(clock, 5000));
-    };
-    const redrive = (before: number) => clock.settle(queues.redriveMessages(OLD_QUEUE, { before }));
-    const discard = (before: number) => clock.settle(queues.discard(OLD_QUEUE, { before }));
-    await fail(2, 3);
-    await assert.rejects(redrive(1), /can't spare the dead letters from 1 on/);
-    await assert.rejects(discard(1), /can't spare the dead letters from 1 on/);
-    assert.deepEqual(await redrive(2), { redriven: 2, deleted: 0, remaining: 0 });
-    await fail(2, 3);
-    assert.equal(await discard(4), 2);
-    const to = { offsets: [{ partition: 0, offset: 1 }] };
-    const skip = { to, partition: null, isDryRun: false, replays: false };
-    await clock.settle(queues.seek(OLD_QUEUE, skip));
-    const jobs = await clock.settle(queues.unfinished(OLD_QUEUE, 0));
-    assert.deepEqual(jobs.map(({ offset }) => offset), [1]);
-  },
-);

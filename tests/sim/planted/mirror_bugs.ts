@@ -43,42 +43,60 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "!this.#producers.has(header.producerId)",
     to: "true",
   }),
-  mirrorIgnoresEpochs: foundBy({ file: COPY, filter: "lost its end" }, {
-    rule: "MR4: a truncated source stops the copy",
-    file: `${MIRROR}partition_copy.ts`,
-    from: "if (hasDiverged)",
-    to: "if (false)",
-  }),
-  mirrorIgnoresTopicId: foundBy({ file: COPY, filter: "re-created" }, {
-    rule: "MR4: a re-created topic stops the copy",
-    file: `${MIRROR}context.ts`,
-    from: "id !== sourceId",
-    to: "false",
-  }),
-  mirrorDoesNotClamp: foundBy({ file: PROMOTION, filter: "follows the source" }, {
-    rule: "MR8: a copied offset is within the copy",
-    file: `${MIRROR}group_sync.ts`,
-    from: "read.offset, copy.offset)",
-    to: "read.offset)",
-  }),
-  mirrorDoesNotVerify: foundBy({ file: PROMOTION, filter: "re-created" }, {
-    rule: "MR8: no offset is copied for a partition that has diverged",
-    file: `${MIRROR}unverified_commits.ts`,
-    from: "copy.verifiedMs > read.readMs",
-    to: "true",
-  }),
-  mirrorOverwritesGroup: foundBy({ file: PROMOTION, filter: "until it has moved" }, {
-    rule: "MR9: a group that has moved is never overwritten",
-    file: OFFSETS,
-    from: "commitMetadata?.isMirrored ?? false",
-    to: "true",
-  }),
-  mirrorIgnoresLastBatch: foundBy({ file: COPY, filter: "without an id" }, {
-    rule: "MR4: another last batch stops the copy",
-    file: `${MIRROR}log_comparison.ts`,
-    from: "digests.get(offset) !== digest",
-    to: "false",
-  }),
+  mirrorIgnoresEpochs: foundBy(
+    { file: COPY, filter: "lost its end" },
+    {
+      rule: "MR4: a truncated source stops the copy",
+      file: `${MIRROR}partition_copy.ts`,
+      from: "if (hasDiverged)",
+      to: "if (false)",
+    },
+  ),
+  mirrorIgnoresTopicId: foundBy(
+    { file: COPY, filter: "re-created" },
+    {
+      rule: "MR4: a re-created topic stops the copy",
+      file: `${MIRROR}context.ts`,
+      from: "id !== sourceId",
+      to: "false",
+    },
+  ),
+  mirrorDoesNotClamp: foundBy(
+    { file: PROMOTION, filter: "follows the source" },
+    {
+      rule: "MR8: a copied offset is within the copy",
+      file: `${MIRROR}group_sync.ts`,
+      from: "read.offset, copy.offset)",
+      to: "read.offset)",
+    },
+  ),
+  mirrorDoesNotVerify: foundBy(
+    { file: PROMOTION, filter: "re-created" },
+    {
+      rule: "MR8: no offset is copied for a partition that has diverged",
+      file: `${MIRROR}unverified_commits.ts`,
+      from: "copy.verifiedMs > read.readMs",
+      to: "true",
+    },
+  ),
+  mirrorOverwritesGroup: foundBy(
+    { file: PROMOTION, filter: "until it has moved" },
+    {
+      rule: "MR9: a group that has moved is never overwritten",
+      file: OFFSETS,
+      from: "commitMetadata?.isMirrored ?? false",
+      to: "true",
+    },
+  ),
+  mirrorIgnoresLastBatch: foundBy(
+    { file: COPY, filter: "without an id" },
+    {
+      rule: "MR4: another last batch stops the copy",
+      file: `${MIRROR}log_comparison.ts`,
+      from: "digests.get(offset) !== digest",
+      to: "false",
+    },
+  ),
   recopyLosesOffsets: foundBy(
     { file: "tests/sim/mirror/recopy_test.ts", filter: "keeps offsets" },
     {
@@ -88,22 +106,31 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
       to: "true",
     },
   ),
-  mirrorCopiesLate: foundBy({ file: PROMOTION, filter: "cut off" }, {
-    rule: "MR7: a promotion waits for the leaders",
-    file: `${MIRROR}promotion.ts`,
-    from: "await this.#drain(promoted);",
-    to: "",
-  }),
-  mirrorIgnoresDenies: foundBy({ file: `${MIRROR}mirrored_acls_test.ts`, filter: "never grants" }, {
-    rule: "MR10: no denied right is granted",
-    file: `${MIRROR}mirrored_acls.ts`,
-    from: "if (isDenied(binding))",
-    to: "if (false)",
-  }),
-  mirrorSkipsSilently: foundBy({ file: COPY, filter: "has deleted" }, {
-    rule: "MR4: only an operator accepts a loss",
-    file: `${MIRROR}copy_stops.ts`,
-    from: "stop?.cause === cause",
-    to: "true",
-  }),
+  mirrorCopiesLate: foundBy(
+    { file: PROMOTION, filter: "cut off" },
+    {
+      rule: "MR7: a promotion waits for the leaders",
+      file: `${MIRROR}promotion.ts`,
+      from: "await this.#drain(promoted);",
+      to: "",
+    },
+  ),
+  mirrorIgnoresDenies: foundBy(
+    { file: `${MIRROR}mirrored_acls_test.ts`, filter: "never grants" },
+    {
+      rule: "MR10: no denied right is granted",
+      file: `${MIRROR}mirrored_acls.ts`,
+      from: "if (isDenied(binding))",
+      to: "if (false)",
+    },
+  ),
+  mirrorSkipsSilently: foundBy(
+    { file: COPY, filter: "has deleted" },
+    {
+      rule: "MR4: only an operator accepts a loss",
+      file: `${MIRROR}copy_stops.ts`,
+      from: "stop?.cause === cause",
+      to: "true",
+    },
+  ),
 };

@@ -261,11 +261,10 @@ Deno.test("While the provider is down, all nodes accept the keys that any node h
   issuer.isDown = false;
   issuer.keys.shift();
   await clock.runFor(61_000);
-  assert.deepEqual([await statusOf(first, "n3"), await statusOf(third, "n3"), jobOf().state], [
-    401,
-    200,
-    "ok",
-  ]);
+  assert.deepEqual(
+    [await statusOf(first, "n3"), await statusOf(third, "n3"), jobOf().state],
+    [401, 200, "ok"],
+  );
   issuer.keys = [];
   await clock.runFor(61_000);
   assert.deepEqual([await statusOf(third, "n3"), jobOf().state], [401, "failing"]);

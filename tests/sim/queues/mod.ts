@@ -208,8 +208,6 @@ export class QueueLoad {
     const job = random.pick(this.#candidates.slice(-DECIDED_AMONG));
     const action = random.chance(0.7) ? "cancel" : "run";
     const machine = random.pick(this.#deps.machines);
-    // The last release has no route for these actions.
-    if (machine.startedBuild.name === "lastRelease") return;
     this.history.deciding(job, action);
     const isDone = await this.#callOn(
       machine,

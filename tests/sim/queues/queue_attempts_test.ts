@@ -365,11 +365,10 @@ for (const frozenMs of [3000, 8000]) {
     delivered.push(...await takeOne());
     await wait(8000);
     const { deadTotal, acquired, available } = await report();
-    assert.deepEqual([deadTotal, acquired, available], [
-      0,
-      1 + delivered.length,
-      2 - delivered.length,
-    ]);
+    assert.deepEqual(
+      [deadTotal, acquired, available],
+      [0, 1 + delivered.length, 2 - delivered.length],
+    );
     assert.ok(await say("a", "accept", 0));
     finish();
   });

@@ -47,10 +47,10 @@ Deno.test("A deleted queue stays deleted for a share group, unless Kafka's tools
   await call(({ queues }) => queues.delete(QUEUE, { withSettings: false }));
   const startMs = clock.nowMs();
   const refused = await fetch();
-  assert.deepEqual([refused.errorCode, refused.offsets], [
-    ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION,
-    [],
-  ]);
+  assert.deepEqual(
+    [refused.errorCode, refused.offsets],
+    [ERROR_CODES.UNKNOWN_TOPIC_OR_PARTITION, []],
+  );
   assert.match(refused.errorMessage!, /was deleted/);
   assert.ok(clock.nowMs() - startMs >= SHARE_WAIT_MS, "the member doesn't spin");
   await call(({ queues }) => queues.create(QUEUE, { isShareGroup: true }));

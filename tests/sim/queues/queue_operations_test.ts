@@ -52,12 +52,10 @@ Deno.test("A purge permanently drops available and delayed messages, but not acq
   assert.deepEqual((await send("POST", "/purge")).json, { purged: 603 });
   await failOver();
   const { delayed, lostTotal, acquired, available } = await report();
-  assert.deepEqual({ delayed, lostTotal, acquired, available }, {
-    delayed: 0,
-    lostTotal: 0,
-    acquired: 2,
-    available: 0,
-  });
+  assert.deepEqual(
+    { delayed, lostTotal, acquired, available },
+    { delayed: 0, lostTotal: 0, acquired: 2, available: 0 },
+  );
   assert.ok(await say("a", "accept", 600, 602));
   await put(1);
   await wait(30_000);
@@ -305,12 +303,15 @@ Deno.test("A deletion is refused if its condition is outdated, or would be ignor
     (await cluster.clock.settle(sendHttp(cluster, { line, body, headers }))).status;
   const outdated = { "if-match": "outdated" };
   const scope = { offsets: [{ partition: 0, offset: 1 }] };
-  assert.deepEqual([
-    await statusOf("DELETE /v1/topics/t", undefined, outdated),
-    await statusOf("POST /v1/topics/t/trim", { to: "latest" }, outdated),
-    await statusOf("POST /v1/groups/g/offsets", { topic: "t", ...scope }, outdated),
-    await statusOf("POST /v1/topics/t/queues/q/purge", scope, { "content-type": "text/plain" }),
-  ], [412, 412, 400, 415]);
+  assert.deepEqual(
+    [
+      await statusOf("DELETE /v1/topics/t", undefined, outdated),
+      await statusOf("POST /v1/topics/t/trim", { to: "latest" }, outdated),
+      await statusOf("POST /v1/groups/g/offsets", { topic: "t", ...scope }, outdated),
+      await statusOf("POST /v1/topics/t/queues/q/purge", scope, { "content-type": "text/plain" }),
+    ],
+    [412, 412, 400, 415],
+  );
   assert.equal((await cluster.report()).available, 3);
   cluster.finish();
 });

@@ -180,11 +180,10 @@ for (const [attempts, concurrency] of [[1, 1], [2, 1], [2, 10], [5, 10]] as cons
     }
     assert.deepEqual(sorted([...done]), range(100).filter((number) => number !== 40));
     const { deadTotal, acquired, available } = await numbers();
-    assert.deepEqual({ deadTotal, acquired, available }, {
-      deadTotal: 1,
-      acquired: 0,
-      available: 0,
-    });
+    assert.deepEqual(
+      { deadTotal, acquired, available },
+      { deadTotal: 1, acquired: 0, available: 0 },
+    );
     finish();
   });
 }

@@ -210,10 +210,13 @@ Deno.test("A dead letter waits until its topic accepts it, and is redriven once"
   assert.ok(await say("a", "reject", 0));
   await wait(15_000);
   const { deadLettersPending, problem } = await report();
-  assert.deepEqual([deadLettersPending, problem], [
-    1,
-    "failed to write dead letters: topic dlq.t.q does not accept dead letters: set errors.deadletterqueue.group.enable=true on it",
-  ]);
+  assert.deepEqual(
+    [deadLettersPending, problem],
+    [
+      1,
+      "failed to write dead letters: topic dlq.t.q does not accept dead letters: set errors.deadletterqueue.group.enable=true on it",
+    ],
+  );
   assert.equal((await call((broker) => broker.listOffsets("dlq.t.q"))).highWatermark, 0);
   assert.equal(await ask("REGISTER dlq.t.q errors.deadletterqueue.group.enable=true"), "OK");
   await wait(6000);
@@ -241,15 +244,18 @@ Deno.test("Dead letters above the last stable offset are redriven after the tran
   const redriveMessages = () => call(({ queues }) => queues.redriveMessages(QUEUE));
   assert.deepEqual(await redriveMessages(), { before: 3, redriven: 0, deleted: 0, remaining: 2 });
   await call((broker) => transactions(broker).end(producer, { isCommit: false, isAwaited: true }));
-  assert.deepEqual([await redriveMessages(), await take("b")], [{
-    before: 4,
-    redriven: 2,
-    deleted: 0,
-    remaining: 0,
-  }, [
-    0,
-    1,
-  ]]);
+  assert.deepEqual(
+    [await redriveMessages(), await take("b")],
+    [{
+      before: 4,
+      redriven: 2,
+      deleted: 0,
+      remaining: 0,
+    }, [
+      0,
+      1,
+    ]],
+  );
   finish();
 });
 
@@ -411,13 +417,10 @@ Deno.test("A message that compaction removes counts as acknowledged, regardless 
   assert.deepEqual(await take("c"), []);
   await call(({ queues }) => queues.redriveMessages(QUEUE, { discardsDeleted: true }));
   const { deadLetters, deadLettersPending, lostTotal, partitions, available } = await report();
-  assert.deepEqual([available, deadLettersPending, deadLetters, lostTotal, partitions[0]!.end], [
-    0,
-    0,
-    0,
-    0,
-    17,
-  ]);
+  assert.deepEqual(
+    [available, deadLettersPending, deadLetters, lostTotal, partitions[0]!.end],
+    [0, 0, 0, 0, 17],
+  );
   finish();
 });
 
@@ -520,10 +523,10 @@ Deno.test("A buffer that a worker borrows is not reused until it is returned, an
   while (await borrow(`other${others}`)) others++;
   assert.equal(others + new Set([overwritten, ...lent].map(({ bytes }) => bytes.buffer)).size, 16);
   const messages = lent.flatMap((records) => [...messagesOf(records)]);
-  assert.deepEqual([messages.some(({ offset }) => offset === 0), messages.length > 110], [
-    true,
-    true,
-  ]);
+  assert.deepEqual(
+    [messages.some(({ offset }) => offset === 0), messages.length > 110],
+    [true, true],
+  );
   for (const { offset, value } of messages) assert.equal(DECODER.decode(value!), valueAt(offset));
   for (const release of releases) release();
   assert.ok(await borrow("again"));

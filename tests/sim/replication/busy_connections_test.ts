@@ -55,11 +55,10 @@ Deno.test("A replication backlog costs no lease and causes no election", async (
   assert.equal(leader, 1);
 
   const response = await ask(`PUT t ${"x".repeat(38 * TURN_BYTES)}`);
-  assert.deepEqual({ losses, response, term: view().raft.term }, {
-    losses: [],
-    response: "OK",
-    term,
-  });
+  assert.deepEqual(
+    { losses, response, term: view().raft.term },
+    { losses: [], response: "OK", term },
+  );
   const backlogMs = cluster.clock.nowMs() - startMs;
   assert.ok(backlogMs > DEFAULT_TIMEOUTS.leaseMs, "the backlog outlasts a lease");
   cluster.finish();

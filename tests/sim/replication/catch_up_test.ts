@@ -88,11 +88,10 @@ async function setUp(seed: string, shape: Partial<Shape> = {}) {
 }
 
 for (
-  const [kind, maxSegmentEntries, method] of [["an open", 1000, "replicate"], [
-    "a sealed",
-    4,
-    "copyRecords",
-  ]] as const
+  const [kind, maxSegmentEntries, method] of [
+    ["an open", 1000, "replicate"],
+    ["a sealed", 4, "copyRecords"],
+  ] as const
 ) {
   Deno.test(`A restarted node is not ready while it lacks messages of ${kind} segment`, async () => {
     const cluster = await setUp(kind, { maxSegmentEntries });

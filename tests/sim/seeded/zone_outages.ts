@@ -206,7 +206,7 @@ class ZoneOutages {
     for (const zone of ZONES) {
       const survives = (nodes: readonly number[]) =>
         nodes.filter((id) => zoneOf(id) !== zone).length >=
-          majorityOf(nodes.length);
+        majorityOf(nodes.length);
       if (!survives(voters)) throw new Error(`voters ${voters} need zone ${zone}`);
       for (const { name, segments } of metadata.partitions.values()) {
         // A sealed segment needs no majority. During a move it has four replicas.

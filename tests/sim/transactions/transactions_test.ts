@@ -74,11 +74,10 @@ Deno.test("Consumers get only committed messages, on every node and across rollo
   assert.deepEqual(await (await connectKafka()).offsets("t", { isReadCommitted: true }), [0, 1]);
   await endLost(false);
   for (const host of HOSTS) assert.deepEqual(await readAll(host), ["before", "kept", "behind"]);
-  assert.deepEqual([await ask("GET t"), await ask("GET t"), await ask("GET t")], [
-    "OK kept",
-    "OK behind",
-    "EMPTY",
-  ]);
+  assert.deepEqual(
+    [await ask("GET t"), await ask("GET t"), await ask("GET t")],
+    ["OK kept", "OK behind", "EMPTY"],
+  );
   finish();
 });
 

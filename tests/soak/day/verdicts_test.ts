@@ -28,11 +28,10 @@ function run(events: DayEvent[], [from, to] = [0, 0]) {
   const deliveries = Array.from({ length: 401 }, (_, second): DayEvent[] => {
     const sent = { type: "delivery", client: "a", sentMs: 1000 * second } as const;
     const arrival = from <= second && second < to ? to : second;
-    return [{ ...sent, partition: "t/0", timeMs: sent.sentMs }, {
-      ...sent,
-      partition: "t/1",
-      timeMs: 1000 * arrival,
-    }];
+    return [
+      { ...sent, partition: "t/0", timeMs: sent.sentMs },
+      { ...sent, partition: "t/1", timeMs: 1000 * arrival },
+    ];
   });
   const verdict = judge([stop(100), ...deliveries.flat(), ...events], KAFKA);
   return { ...verdict, kinds: [...new Set(verdict.failures.map(({ kind }) => kind))] };

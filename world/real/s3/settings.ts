@@ -77,7 +77,7 @@ export async function readSettings(environment: Environment): Promise<S3Settings
   );
   const isWhenRequired = (name: string) =>
     choiceOf(find(`AWS_${name.toUpperCase()}`, name), ["when_supported", "when_required"]) ===
-      "when_required";
+    "when_required";
   const checksum = choiceOf(find("WALRUS_S3_CHECKSUM"), ["auto", "crc32c", "md5", "none"]);
   const style = find("WALRUS_S3_ADDRESSING_STYLE", "s3.addressing_style");
   const addressingStyle = choiceOf(style, ["auto", "path", "virtual"]);

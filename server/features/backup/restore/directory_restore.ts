@@ -89,10 +89,13 @@ export async function planDirectoryRestore(
   const planPartition = async (partition: PartitionInfo, visit: ChunkVisitor) => {
     const { name, topic } = partition;
     const count = metadata.unmergeableTopics.has(topic.name) ? 1 : targets.length;
-    const found = await findSegments({ crc32c, stores: source.stores.slice(0, count) }, {
-      partition,
-      targets: targets.slice(0, count).flatMap((byPartition) => byPartition.get(name) ?? []),
-    });
+    const found = await findSegments(
+      { crc32c, stores: source.stores.slice(0, count) },
+      {
+        partition,
+        targets: targets.slice(0, count).flatMap((byPartition) => byPartition.get(name) ?? []),
+      },
+    );
     const open = openSegmentOf(partition);
     const isReplica = current.some(({ identity }) =>
       identity === null || open.replicas.includes(identity.nodeId)

@@ -346,9 +346,10 @@ export class CommittedOffsets {
       this.#clear();
     } else {
       // The coordinator's own appends may have advanced the table during the fetch.
-      const reader = new MessageReader({ firstOffset: spec.offset, ...entries }, {
-        offset: table.end,
-      });
+      const reader = new MessageReader(
+        { firstOffset: spec.offset, ...entries },
+        { offset: table.end },
+      );
       while (reader.next()) {
         const message = reader.message();
         table.apply(decodeOffsetRecord(message), reader.offset, message.timestampMs ?? 0);

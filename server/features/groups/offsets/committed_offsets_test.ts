@@ -22,11 +22,11 @@ Deno.test("CommittedOffsets.refresh() terminates if a recovery loses records bel
     };
     state.apply(command, []);
   }
-  const replies = [{ highWatermark: 3 }, {
-    bytes: new Uint8Array(0),
-    count: 0,
-    transactions: NO_TRANSACTIONS,
-  }, { highWatermark: 0 }];
+  const replies = [
+    { highWatermark: 3 },
+    { bytes: new Uint8Array(0), count: 0, transactions: NO_TRANSACTIONS },
+    { highWatermark: 0 },
+  ];
   const routes = fake<Routes>({
     buffers: {},
     memory: new MemoryBudget(new SimClock()),

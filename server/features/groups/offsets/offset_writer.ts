@@ -380,10 +380,10 @@ export class OffsetAppend {
    * transactional offset.
    */
   repeat(stored: StoredOffset, owner: string): void {
-    this.#add({ ...stored, kind: "offset", owner }, {
-      key: encodeOffsetKey(stored),
-      value: encodeOffsetValue(stored, owner),
-    });
+    this.#add(
+      { ...stored, kind: "offset", owner },
+      { key: encodeOffsetKey(stored), value: encodeOffsetValue(stored, owner) },
+    );
   }
 
   /** Adds a transactional offset, unless a later commit has superseded it. */
@@ -411,10 +411,10 @@ export class OffsetAppend {
 
   /** Adds a change to the id's open transaction, or its tombstone if `change` is `null`. */
   saveChange(name: string, { change, index }: { index: number; change: Uint8Array | null }): void {
-    this.#add({ kind: "change", name, change }, {
-      key: encodeChangeKey(name, index),
-      value: change,
-    });
+    this.#add(
+      { kind: "change", name, change },
+      { key: encodeChangeKey(name, index), value: change },
+    );
   }
 
   /** All records are added here, so that each one is charged to a quota. */

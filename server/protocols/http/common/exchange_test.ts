@@ -23,10 +23,10 @@ Deno.test("HeaderFields behaves like Headers, whatever the case of a name", asyn
       for (const each of [fields, headers]) each[method](name, value);
     }
     for (const name of NAMES) {
-      assert.deepEqual([fields.get(name), fields.has(name)], [
-        headers.get(name),
-        headers.has(name),
-      ]);
+      assert.deepEqual(
+        [fields.get(name), fields.has(name)],
+        [headers.get(name), headers.has(name)],
+      );
     }
     assert.deepEqual(new Map(fields), new Map(headers));
   }));

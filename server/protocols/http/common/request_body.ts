@@ -57,13 +57,16 @@ export class RequestBody {
 
   /** The body as a stream. Use either this or {@link readAll}. */
   get stream(): ReadableStream<Uint8Array> {
-    return this.#stream ??= new ReadableStream({
-      pull: async (controller) => {
-        const chunk = await this.#next();
-        if (chunk === null) controller.close();
-        else controller.enqueue(chunk);
+    return this.#stream ??= new ReadableStream(
+      {
+        pull: async (controller) => {
+          const chunk = await this.#next();
+          if (chunk === null) controller.close();
+          else controller.enqueue(chunk);
+        },
       },
-    }, { highWaterMark: 0 });
+      { highWaterMark: 0 },
+    );
   }
 
   /** Returns the whole body, in a buffer of its own. @throws {@link problem} */

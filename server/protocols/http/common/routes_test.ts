@@ -25,11 +25,11 @@ async function detailOf(query: string, body: unknown, type = "application/json")
   }, () => {});
   register(app, { deps: fake<HttpDeps>({}), tag: "Test" });
   const headers = { "Content-Type": type };
-  const response = await app.request(`/${query}`, {
-    method: "POST",
-    headers,
-    body: JSON.stringify(body),
-  }, { session: { memoryGate: { broker: (inner: unknown) => inner } } });
+  const response = await app.request(
+    `/${query}`,
+    { method: "POST", headers, body: JSON.stringify(body) },
+    { session: { memoryGate: { broker: (inner: unknown) => inner } } },
+  );
   return response.status === 204 ? "" : (await response.json()).detail;
 }
 

@@ -79,7 +79,7 @@ export async function unfinishedWarnings(
       .filter((name) =>
         name.topic === topic ? deletesTopic : mayHaveSome &&
           broker.queues.settings(name, { isShareGroup: false })
-              .valueOf(GROUP_SETTINGS.deadLetterTopic) === topic
+            .valueOf(GROUP_SETTINGS.deadLetterTopic) === topic
       );
     const reports = await broker.queues.reports(all.slice(0, CHECKED_MAX));
     const readers = reports.map((report) => ({

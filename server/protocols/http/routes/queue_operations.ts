@@ -204,9 +204,10 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     headers: IfMatch,
     response: noContent("The job is available again"),
   }, async ({ broker, headers, params: { offset: deadLetterOffset, ...name } }) => {
-    const outcome = await broker.queues.redriveSingle({ ...name, ...conditionOf(headers) }, {
-      deadLetterOffset,
-    });
+    const outcome = await broker.queues.redriveSingle(
+      { ...name, ...conditionOf(headers) },
+      { deadLetterOffset },
+    );
     if (outcome === "done") return;
     if (outcome === "deleted") {
       const detail =

@@ -384,10 +384,10 @@ export const QUEUE_ROUTES: readonly Route[] = [
       response: jsonOf(RedriveResult, "The result of the redrive"),
     },
     ({ broker, headers, params, query }) =>
-      broker.queues.redriveMessages({ ...params, ...conditionOf(headers) }, {
-        before: query.before,
-        discardsDeleted: query.discardDeleted === "true",
-      }),
+      broker.queues.redriveMessages(
+        { ...params, ...conditionOf(headers) },
+        { before: query.before, discardsDeleted: query.discardDeleted === "true" },
+      ),
   ),
 
   route("GET /v1/topics/{topic}/queues/{queue}/jobs", {

@@ -98,11 +98,10 @@ export const TRIM_ROUTE: Route = route("POST /v1/topics/{topic}/trim", {
     { partition: parsePartitionName(name).index, from, to }
   ));
   if (!json.dryRun) return { changes };
-  const warnings = await unfinishedWarnings({ access, broker, session }, {
-    ranges: changes,
-    topic,
-    deletesTopic: "deletesTopic" in json && json.deletesTopic === true,
-  });
+  const warnings = await unfinishedWarnings(
+    { access, broker, session },
+    { ranges: changes, topic, deletesTopic: "deletesTopic" in json && json.deletesTopic === true },
+  );
   return { changes, ...warnings.length > 0 && { warnings } };
 });
 

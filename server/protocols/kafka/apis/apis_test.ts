@@ -75,10 +75,12 @@ Deno.test("DeleteTopics finds a topic by id only if the name is null, as Kafka d
     ],
   });
   const errors = responses.map(({ errorCode, name }) => [name, nameOf(errorCode)]);
-  assert.deepEqual(errors, [["a", "NONE"], ["", "INVALID_REQUEST"], ["c", "INVALID_REQUEST"], [
-    "c",
-    "NONE",
-  ]]);
+  assert.deepEqual(errors, [
+    ["a", "NONE"],
+    ["", "INVALID_REQUEST"],
+    ["c", "INVALID_REQUEST"],
+    ["c", "NONE"],
+  ]);
 });
 
 Deno.test("DeleteTopics resolves a name against current metadata, not the node's stale copy", async () => {

@@ -55,9 +55,10 @@ export const ConsumerGroupHeartbeat = api({
       topics: request.subscribedTopicNames,
       pattern: request.subscribedTopicRegex,
       assignor: request.serverAssignor,
-      owned: topicPartitions?.flatMap(({ partitions, topicId }) =>
-        partitions.map((index) => partitionId(topicId, index))
-      ) ?? null,
+      owned:
+        topicPartitions?.flatMap(({ partitions, topicId }) =>
+          partitions.map((index) => partitionId(topicId, index))
+        ) ?? null,
     });
     const { epoch: memberEpoch, heartbeatMs: heartbeatIntervalMs, memberId, partitions } = result;
     const assignment = partitions && { topicPartitions: byTopicId(partitions) };

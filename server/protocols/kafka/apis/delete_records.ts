@@ -47,7 +47,7 @@ export const DeleteRecords = api({
         // As in Kafka, this protects live keys. Walrus's own trim has no such limit.
         if (
           partitionIndex <
-            await compacted.getOrInsertComputed(name, () => compactOnlyPartitions(call, name))
+          await compacted.getOrInsertComputed(name, () => compactOnlyPartitions(call, name))
         ) {
           throw new KafkaError(
             "POLICY_VIOLATION",

@@ -51,9 +51,10 @@ async function response(
     fetchSession: () => ({ resolve: () => null }),
     isFinishing: () => false,
     supportsVectoredWrites: () => supportsVectoredWrites,
-    memory: new MemoryGate({ budgets, clock, connection: idleConnection() }, {
-      decompresses: false,
-    }),
+    memory: new MemoryGate(
+      { budgets, clock, connection: idleConnection() },
+      { decompresses: false },
+    ),
     onSent: (release: () => void) => releases.push(release),
   });
   const place = { partition: 0, fetchOffset: 0, currentLeaderEpoch: -1 };

@@ -43,12 +43,16 @@ export const ListGroups = api({
   outcomeOf(async () => {
     const hasState = filterOf(statesFilter);
     const hasType = filterOf(typesFilter);
-    const groups = await listingOf(call, LISTING, (add) =>
-      call.broker.groups.list(({ groupId, kind: groupType, protocolType, state }) => {
-        const groupState = GROUP_STATES[state];
-        if (hasState(groupState) && hasType(groupType)) {
-          add({ groupId, protocolType, groupState, groupType });
-        }
-      }));
+    const groups = await listingOf(
+      call,
+      LISTING,
+      (add) =>
+        call.broker.groups.list(({ groupId, kind: groupType, protocolType, state }) => {
+          const groupState = GROUP_STATES[state];
+          if (hasState(groupState) && hasType(groupType)) {
+            add({ groupId, protocolType, groupState, groupType });
+          }
+        }),
+    );
     return { groups };
   }, "anyNode"));

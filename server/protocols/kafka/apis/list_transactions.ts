@@ -44,22 +44,24 @@ export const ListTransactions = api({
     const cutoffMs = durationMs < 0 ? Infinity : call.clock.wallMs() - durationMs;
     const isUnfinishedOnly = states.size > 0 &&
       !IDLE_STATES.some((state) => states.has(STATE_NAMES[state]));
-    const transactionStates = await listingOf(call, LISTING, (add) =>
-      call.broker.transactions.list((id) => {
-        const { producerId, startedMs, transactionalId } = id;
-        const transactionState = STATE_NAMES[id.state];
-        const matches = (states.size === 0 || states.has(transactionState)) &&
-          (producers.size === 0 || producers.has(producerId)) && startedMs < cutoffMs &&
-          (regex === null || regex.matches(transactionalId));
-        if (matches) {
-          add({ transactionalId, producerId, transactionState });
-        }
-      }, { isUnfinishedOnly }));
+    const transactionStates = await listingOf(
+      call,
+      LISTING,
+      (add) =>
+        call.broker.transactions.list((id) => {
+          const { producerId, startedMs, transactionalId } = id;
+          const transactionState = STATE_NAMES[id.state];
+          const matches = (states.size === 0 || states.has(transactionState)) &&
+            (producers.size === 0 || producers.has(producerId)) && startedMs < cutoffMs &&
+            (regex === null || regex.matches(transactionalId));
+          if (matches) {
+            add({ transactionalId, producerId, transactionState });
+          }
+        }, { isUnfinishedOnly }),
+    );
     const validStates = [...Object.values(STATE_NAMES), ...OTHER_STATES];
     return {
-      unknownStateFilters: [...states].filter((state) =>
-        !validStates.includes(state)
-      ),
+      unknownStateFilters: [...states].filter((state) => !validStates.includes(state)),
       transactionStates,
     };
   }, "anyNode"));

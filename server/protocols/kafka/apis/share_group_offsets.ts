@@ -186,10 +186,10 @@ export const DeleteShareGroupOffsets = api({
       topicName,
       ...await outcomeOf(async () => {
         const { topicId } = await requireTopic(broker, topicName);
-        await broker.queues.delete({ queue, topic: topicName }, {
-          withSettings: false,
-          mayRejoin: true,
-        });
+        await broker.queues.delete(
+          { queue, topic: topicName },
+          { withSettings: false, mayRejoin: true },
+        );
         return { topicId };
       }, "group"),
     }));

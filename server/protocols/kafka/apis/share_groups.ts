@@ -39,9 +39,7 @@ export const ShareGroupHeartbeat = api({
 }, (request, { broker, client }) =>
   outcomeOf(async () => {
     const { groupId, memberEpoch, memberId, subscribedTopicNames: topics } = request;
-    const settings = broker.queues.settings({ queue: groupId, topic: "" }, {
-      isShareGroup: true,
-    });
+    const settings = broker.queues.settings({ queue: groupId, topic: "" }, { isShareGroup: true });
     const sessionMs = settings.valueOf(GROUP_SETTINGS.sessionMs);
     const { assignment, epoch } = await broker.groups.shareHeartbeat(groupId, {
       memberId,

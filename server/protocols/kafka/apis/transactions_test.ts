@@ -82,12 +82,15 @@ Deno.test("A fenced producer gets the error code that its request version suppor
     await kafka.ask("InitProducerId", 5, START);
     for (const [later, name] of ["INVALID_PRODUCER_EPOCH", "PRODUCER_FENCED"].entries()) {
       const version = 1 + later;
-      assert.deepEqual([
-        nameOf(await kafka.ask("InitProducerId", 3 + later, { ...START, ...producer })),
-        ...await addPartitions(kafka, { producer, topics: ["t"], version }),
-        nameOf(await kafka.ask("AddOffsetsToTxn", version, { ...producer, groupId: "g" })),
-        nameOf(await kafka.ask("EndTxn", version, producer)),
-      ], [name, name, name, name]);
+      assert.deepEqual(
+        [
+          nameOf(await kafka.ask("InitProducerId", 3 + later, { ...START, ...producer })),
+          ...await addPartitions(kafka, { producer, topics: ["t"], version }),
+          nameOf(await kafka.ask("AddOffsetsToTxn", version, { ...producer, groupId: "g" })),
+          nameOf(await kafka.ask("EndTxn", version, producer)),
+        ],
+        [name, name, name, name],
+      );
     }
   }));
 

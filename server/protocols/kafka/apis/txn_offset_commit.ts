@@ -54,10 +54,10 @@ export const TxnOffsetCommit = api({
     offsetsOf(topics),
     scheduler,
     (offsets) =>
-      broker.transactions.addOffsets({ transactionalId, producerId, epoch }, {
-        ...requested,
-        offsets,
-      }),
+      broker.transactions.addOffsets(
+        { transactionalId, producerId, epoch },
+        { ...requested, offsets },
+      ),
   );
   return {
     topics: withCodes(topics, errors, (error) => {

@@ -195,10 +195,11 @@ Deno.test("Source.fetch() keeps the order, sends epochs, and uses topic ids wher
 });
 
 Deno.test("Source.fetch() reports missing, duplicate and unsafe results", async () => {
-  const partitions = [{ partitionIndex: 1 }, { partitionIndex: 1 }, {
-    partitionIndex: 2,
-    highWatermark: 2 ** 60,
-  }];
+  const partitions = [
+    { partitionIndex: 1 },
+    { partitionIndex: 1 },
+    { partitionIndex: 2, highWatermark: 2 ** 60 },
+  ];
   const kafka = new FakeKafka({ Fetch: () => ({ responses: [{ topicId: ID, partitions }] }) });
   const errors = await kafka.fetchErrors(
     fetchOf(range(3).map((index) => ({ ...PARTITION, index }))),

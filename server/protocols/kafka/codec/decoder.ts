@@ -43,13 +43,11 @@ export function decodeFieldsInSteps<F extends Fields>(
 const decoderOf = generatedFunctions<(reader: WireReader, sized: SizedReader) => Steps<unknown>>((
   layout,
   scope,
-) =>
-  `function* decode(reader, sized) {
+) => `function* decode(reader, sized) {
       let stepped = 0, message;
       ${structCode(layout, { scope, target: "message" })}
       return message;
-    }`
-);
+    }`);
 
 /** The variable to which the generated statements assign the decoded value. */
 interface Assignment {

@@ -45,12 +45,10 @@ export function encodeFieldsInSteps<F extends Fields>(
 const encoderOf = generatedFunctions<(message: unknown, sized: SizedWriter) => Steps<void>>((
   layout,
   scope,
-) =>
-  `function* encode(message, sized) {
+) => `function* encode(message, sized) {
       let stepped = 0;
       ${structCode(layout, { scope, source: "message" })}
-    }`
-);
+    }`);
 
 /** The variable whose value the generated statements write. */
 interface Operand {
