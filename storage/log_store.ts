@@ -110,6 +110,7 @@ export class WalStore implements LogStore {
   readonly reader: LogReader;
   readonly cutter: LogCutter;
   onDamage: LogStore["onDamage"] = null;
+  intakeId: number | undefined;
   readonly #deps: StoreDeps;
   readonly #failStop: FailStop;
   /** Store-wide fields of every checkpoint. */
@@ -130,9 +131,8 @@ export class WalStore implements LogStore {
   /** Size of the checkpoint that the store was recovered from. */
   readonly #foundCheckpointBytes: number;
   #nextLogId: number;
-  /** What new checkpoints say, and what the newest one says. `null` after a failed change. */
-  #hasIntake: boolean;
-  #writtenHasIntake: boolean | null;
+  /** Whether the newest checkpoint is known to have {@link intakeId}. */
+  #isIntakeIdWritten = true;
   #isClosed = false;
   #closing: Promise<void> | null = null;
 
@@ -142,8 +142,7 @@ export class WalStore implements LogStore {
     const { salt, storeId } = image;
     this.#identity = { storeId, salt, bootId, durability };
     this.#needsProvenEnd = options.needsProvenEnd;
-    this.#hasIntake = image.hasIntake ?? false;
-    this.#writtenHasIntake = this.#hasIntake;
+    this.intakeId = image.intakeId;
     this.#isNew = checkpoint === null;
     this.#foundCheckpointBytes = checkpoint?.bytes.length ?? 0;
     this.recovery = recovered.report;
@@ -388,14 +387,18 @@ export class WalStore implements LogStore {
     this.#commit.fail(cause);
   }
 
-  async setHasIntake(hasIntake: boolean): Promise<void> {
-    if (hasIntake === this.#writtenHasIntake) return;
+  async setIntakeId(intakeId: number | undefined): Promise<void> {
+    if (intakeId === this.intakeId && this.#isIntakeIdWritten) return;
     this.#assertOpen();
-    this.#hasIntake = hasIntake;
-    this.#writtenHasIntake = null;
-    // An earlier release refuses the store if either checkpoint is new. `close` writes the second.
-    await this.#eraser.runBetweenPasses(() => this.#checkpoints.writeNow());
-    this.#writtenHasIntake = hasIntake;
+    this.intakeId = intakeId;
+    this.#isIntakeIdWritten = false;
+    await this.#eraser.runBetweenPasses(async () => {
+      await this.#checkpoints.writeNow();
+      // ⛔ Recovery may fall back to the older checkpoint, and must not ignore the intake then.
+      // Without an intake, `close` writes the second checkpoint.
+      if (intakeId !== undefined) await this.#checkpoints.writeNow();
+    });
+    this.#isIntakeIdWritten = true;
   }
 
   close(): Promise<void> {
@@ -555,7 +558,7 @@ export class WalStore implements LogStore {
 
   #describe(): ReturnType<CheckpointManagerOptions["describe"]> {
     const logs = { [Symbol.iterator]: () => this.#deps.mark.images(this.#cold.warm) };
-    const state = { hasIntake: this.#hasIntake, nextLogId: this.#nextLogId };
+    const state = { intakeId: this.intakeId, nextLogId: this.#nextLogId };
     return { ...this.#identity, ...state, logs, coldList: this.#cold.image };
   }
 

@@ -441,13 +441,14 @@ export interface LogStore {
   readonly disk: Disk;
   /** Sets {@link failure}, for an error in another file of the directory. */
   fail(cause: unknown): void;
+  /** The id of the intake (`library/intake.ts`) that belongs to the store, if any. */
+  readonly intakeId: number | undefined;
   /**
-   * Durably records whether the directory may have an intake (`library/intake.ts`). While it may,
-   * releases before 0.8 refuse to open it.
+   * Durably records {@link intakeId}. While there is one, earlier releases refuse the directory.
    *
    * @throws {DiskFullError | DiskError}
    */
-  setHasIntake(hasIntake: boolean): Promise<void>;
+  setIntakeId(intakeId: number | undefined): Promise<void>;
   /** Syncs, writes a checkpoint, marks the shutdown as clean, and unlocks the directory. */
   close(): Promise<void>;
 }

@@ -10,6 +10,7 @@
  * | 8 | `WALRUSCP` |
  * | 4 | CRC-32C of all that follows |
  * | 4 | format version |
+ * | 8 | only in version 3: the id of the intake (intake_file.ts) |
  * | 8 + 4 + n | sequence · store id |
  * | 4 + 4 + 4 + 4 | salt · journal epoch · next generation · next log id |
  * | 1 + 4 + n + 5 | 1: clean, 0: not clean · boot id · durability |
@@ -59,6 +60,7 @@ import {
 } from "../../world/mod.ts";
 import { type Crc32c, ForeignDirectoryError, type FsyncPolicy } from "../common/mod.ts";
 import type { LogPoint } from "./extent.ts";
+import { LEGACY_INTAKE_ID } from "./intake_file.ts";
 import type {
   ColdListImage,
   CommittedEnd,
@@ -72,8 +74,10 @@ import type {
 export const CHECKPOINT_NAMES = ["checkpoint-a", "checkpoint-b"] as const;
 /** The on-disk format version of a store without an intake. */
 export const FORMAT_VERSION = 1;
-/** The same format, while the directory may have an intake. Releases before 0.8 refuse it. */
-const INTAKE_FORMAT_VERSION = 2;
+/** The same format, while the directory may have an intake of 0.8.0, which has no id. */
+const LEGACY_INTAKE_FORMAT_VERSION = 2;
+/** The format with the id of an intake. Releases up to 0.8.0 refuse it. */
+const INTAKE_FORMAT_VERSION = 3;
 
 const MAGIC = new TextEncoder().encode("WALRUSCP");
 const CRC_AT = MAGIC.length;
@@ -106,7 +110,7 @@ export const COMMITTED_END: Field<CommittedEnd> = struct({
   end: POINT,
   isSynced: bool,
 });
-const HEAD = struct<Omit<StoreImage, "coldList" | "hasIntake" | "logs">>({
+const HEAD = struct<Omit<StoreImage, "coldList" | "intakeId" | "logs">>({
   sequence: u64,
   storeId: string,
   salt: u32,
@@ -240,7 +244,9 @@ export function* encodeInSteps(
 ): Generator<undefined, Uint8Array, void> {
   out.clear().raw(MAGIC);
   out.u32(0);
-  out.u32(image.hasIntake ? INTAKE_FORMAT_VERSION : FORMAT_VERSION);
+  if (image.intakeId === undefined) out.u32(FORMAT_VERSION);
+  else if (image.intakeId === LEGACY_INTAKE_ID) out.u32(LEGACY_INTAKE_FORMAT_VERSION);
+  else out.u32(INTAKE_FORMAT_VERSION).u64(image.intakeId);
   HEAD.write(out, image);
   const countAt = out.lengthBytes;
   out.u32(0);
@@ -274,18 +280,19 @@ export function decodeCheckpoint(
   if (bytes.length < BODY_AT || !isCheckpoint(bytes)) return null;
   if (getU32(bytes, CRC_AT) !== crc(bytes, VERSION_AT, bytes.length, 0)) return null;
   const version = getU32(bytes, VERSION_AT);
-  if (version !== FORMAT_VERSION && version !== INTAKE_FORMAT_VERSION) {
+  if (version < FORMAT_VERSION || version > INTAKE_FORMAT_VERSION) {
     throw new ForeignDirectoryError(
-      `${name} has format version ${version}, but this version of Walrus supports only ${FORMAT_VERSION} and ${INTAKE_FORMAT_VERSION}. ` +
+      `${name} has format version ${version}, but this version of Walrus supports only ${FORMAT_VERSION} to ${INTAKE_FORMAT_VERSION}. ` +
         `Use the version of Walrus that wrote it, or choose another data directory.`,
     );
   }
   try {
     const from = new ByteReader(bytes.subarray(BODY_AT));
+    const intakeId = version === INTAKE_FORMAT_VERSION ? from.u64() : LEGACY_INTAKE_ID;
     const image: StoreImage = { ...HEAD.read(from), logs: list(LOG).read(from) };
     const coldList = COLD_LIST.read(from);
     readSyncedEnds(from, image.logs);
-    if (version === INTAKE_FORMAT_VERSION) image.hasIntake = true;
+    if (version !== FORMAT_VERSION) image.intakeId = intakeId;
     return coldList === null ? image : { ...image, coldList };
   } catch (error) {
     if (error instanceof MalformedError || error instanceof RangeError) return null;

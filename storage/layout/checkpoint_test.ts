@@ -60,7 +60,7 @@ Deno.test("decodeCheckpoint() rejects a checkpoint with a flipped bit or a missi
 Deno.test("decodeCheckpoint() rejects an unknown format", () => {
   const bytes = encodeCheckpoint(image(), crc);
   const view = new DataView(bytes.buffer);
-  view.setUint32(12, FORMAT_VERSION + 2, true);
+  view.setUint32(12, FORMAT_VERSION + 3, true);
   view.setUint32(8, crc(bytes, 12, bytes.length, 0), true);
   assert.throws(() => decodeCheckpoint(bytes, { name: NAME, crc }), ForeignDirectoryError);
 });

@@ -4,12 +4,16 @@
  *
  * | bytes | field |
  * | ----- | ----- |
- * | 4 + 8 | a random number · the serial number of this use of the file, as a double |
+ * | 4 + 8 | a random number for this use of the file · the intake's id, as a double |
  * | … | *rounds*: CRC-32C (4), length of the records (4), records |
  *
  * A round's checksum covers its length and its records, and continues the checksum of the previous
  * round, or of the first 12 bytes. So the first invalid round ends the file, whether it is torn or
  * remains from an earlier use.
+ *
+ * A backup that is copied over a crashed directory leaves that directory's intake in place. Its
+ * read positions would consume the backup's entries. So each pair of files has a random id, which
+ * the checkpoint repeats. ⛔ A file with another id is *stale*, and is never replayed.
  *
  * | bytes | field of a record |
  * | ----- | ----- |
@@ -21,18 +25,29 @@
  * @module
  */
 
-import { asU32, type ReadableDisk } from "../../world/mod.ts";
+import { asU32, type Random, type ReadableDisk } from "../../world/mod.ts";
 import { type Crc32c, type RecordBatch, RecordReader } from "../common/mod.ts";
 
 /** The intake alternates between these files. */
 export const INTAKE_NAMES: readonly string[] = ["intake-a", "intake-b"];
 
+/** Stands for any intake of 0.8.0. Its files have a small counter in place of the id. */
+export const LEGACY_INTAKE_ID = 0;
+/** The ids are above every counter of 0.8.0. */
+const ID_MIN = 2 ** 52;
+
+const ID_AT = 4;
 const FILE_HEADER_BYTES = 12;
 const ROUND_HEADER_BYTES = 8;
 const RECORD_HEADER_BYTES = 16;
 const NEW_NAME = 2 ** 32 - 1;
 /** An upper bound of the headers and the name that can precede a record's content. */
 export const INTAKE_OVERHEAD_BYTES_MAX = 1024;
+
+/** Returns the id for a new pair of files. It has 52 random bits. */
+export function newIntakeId(random: Random): number {
+  return ID_MIN + random.below(2 ** 20) * 2 ** 32 + random.nextU32();
+}
 
 /** Encodes the content of one intake file in memory. */
 export class IntakeWriter {
@@ -49,16 +64,16 @@ export class IntakeWriter {
   #roundStart = -1;
   #checksum = 0;
 
-  constructor(sizeBytes: number, crc: Crc32c) {
+  constructor(sizeBytes: number, { crc, id }: { crc: Crc32c; id: number }) {
     this.bytes = new Uint8Array(sizeBytes);
     this.#view = new DataView(this.bytes.buffer);
+    this.#view.setFloat64(ID_AT, id, true);
     this.#crc = crc;
   }
 
   /** Discards all records. */
-  restart({ salt, serial }: { salt: number; serial: number }): void {
+  restart(salt: number): void {
     this.#view.setUint32(0, asU32(salt), true);
-    this.#view.setFloat64(4, serial, true);
     this.#checksum = this.#crc(this.bytes, 0, FILE_HEADER_BYTES, 0);
     this.#names.clear();
     this.#finishedEnd = 0;
@@ -115,19 +130,41 @@ export interface IntakeLog {
   readOffset: number;
 }
 
-/** Returns the intake's content by log name, or `null` if it has no files. @throws {DiskError} */
+/** The content of a directory's intake files. */
+export interface FoundIntake {
+  /** By log name. */
+  readonly logs: Map<string, IntakeLog>;
+  /** The names of the stale files. */
+  readonly stale: string[];
+}
+
+/**
+ * Reads the intake whose id the checkpoint has. Returns `null` if there are no files.
+ *
+ * @throws {DiskError}
+ */
 export async function readIntake(
   disk: Pick<ReadableDisk, "readSmall">,
-  crc: Crc32c,
-): Promise<Map<string, IntakeLog> | null> {
+  { crc, id }: { crc: Crc32c; id: number | undefined },
+): Promise<FoundIntake | null> {
   const files = await Promise.all(INTAKE_NAMES.map((name) => disk.readSmall(name)));
   if (files.every((bytes) => bytes === null)) return null;
-  const logs = new Map<string, IntakeLog>();
-  for (const bytes of files) {
-    if (bytes !== null && bytes.length >= FILE_HEADER_BYTES) decodeFile(bytes, { crc, logs });
+  const found: FoundIntake = { logs: new Map(), stale: [] };
+  const { logs } = found;
+  for (const [index, file] of INTAKE_NAMES.entries()) {
+    const bytes = files[index];
+    // A file has only zeroes until its first round.
+    if (!bytes?.some((byte) => byte !== 0) || bytes.length < FILE_HEADER_BYTES) continue;
+    if (idOf(bytes) === id) decodeFile(bytes, { crc, logs });
+    else found.stale.push(file);
   }
   for (const { appends } of logs.values()) appends.sort((a, b) => a.firstOffset - b.firstOffset);
-  return logs;
+  return found;
+}
+
+function idOf(bytes: Uint8Array): number {
+  const id = new DataView(bytes.buffer, bytes.byteOffset).getFloat64(ID_AT, true);
+  return id < ID_MIN ? LEGACY_INTAKE_ID : id;
 }
 
 /**

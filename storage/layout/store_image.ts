@@ -129,8 +129,8 @@ export interface StoreImage {
   logs: LogImage[];
   /** Absent until a log has become cold. */
   coldList?: ColdListImage | undefined;
-  /** Whether the directory may have acknowledged entries in an intake (`intake_file.ts`). */
-  hasIntake?: boolean;
+  /** The id of the only intake that belongs to this state (intake_file.ts), if any. */
+  intakeId?: number | undefined;
 }
 
 /** Removes the corrupt ranges that lie entirely before the start of the log. */

@@ -28,7 +28,7 @@
  * @module
  */
 
-import type { Clock, DiskFile, Random, Timer } from "../../world/mod.ts";
+import type { Clock, DiskFile, Logger, Random, Timer } from "../../world/mod.ts";
 import {
   type Crc32c,
   DiskFullError,
@@ -42,6 +42,7 @@ import {
   INTAKE_NAMES,
   INTAKE_OVERHEAD_BYTES_MAX,
   IntakeWriter,
+  newIntakeId,
   readIntake,
 } from "../layout/mod.ts";
 import { isNoSpace } from "../writing/mod.ts";
@@ -86,6 +87,7 @@ export interface Append {
 export interface IntakeOptions {
   readonly store: LogStore;
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly random: Random;
   readonly crc: Crc32c;
   readonly durability: FsyncPolicy;
@@ -120,7 +122,6 @@ export class Intake {
   #current: IntakeFile | null = null;
   /** The other file, once it may be overwritten. */
   #next: IntakeFile | null = null;
-  #serial = 0;
   #round: Unwritten[] = [];
   /** The topics with entries or a read position that the store has not written yet. */
   readonly #topics: Set<Topic> = new Set();
@@ -141,12 +142,17 @@ export class Intake {
 
   /** Loads the files of an earlier process, and is then blocked. @throws {DiskError} */
   async recover(topicOf: (logName: string) => Topic): Promise<void> {
-    const { crc, store } = this.#options;
-    const logs = await readIntake(store.disk, crc);
-    if (logs === null) return;
+    const { crc, logger, store } = this.#options;
+    const found = await readIntake(store.disk, { crc, id: store.intakeId });
+    if (found === null) return;
+    for (const file of found.stale) {
+      logger.log("warn", "discarded a file of another log, or of another state of this one", {
+        file,
+      });
+    }
     this.#files = [];
     this.isBlocked = true;
-    for (const [name, log] of logs) {
+    for (const [name, log] of found.logs) {
       const topic = topicOf(name);
       for (const { bytes, entryCount, firstOffset } of appendsFrom(log, topic.endOffset)) {
         topic.tail.add(bytes, { firstOffset, start: 0, end: bytes.length });
@@ -238,7 +244,7 @@ export class Intake {
     this.#commitsMin = Infinity;
     await this.retire();
     this.#syncTimer?.cancel();
-    if (this.#files === null) await this.#change(() => store.setHasIntake(false));
+    if (this.#files === null) await this.#change(() => store.setIntakeId(undefined));
   }
 
   readonly #writeRound = (): void => {
@@ -335,19 +341,22 @@ export class Intake {
 
   async #create(): Promise<void> {
     if (this.#files !== null || this.#commitsMin === Infinity) return;
-    const { crc, limits: { fileBytesMin }, store } = this.#options;
+    const { crc, limits: { fileBytesMin }, random, store } = this.#options;
     this.#commitsMin = Math.max(this.#commitsMin, Math.min(2 * this.#commitsMin, COMMITS_MAX));
+    const id = newIntakeId(random);
     const created: IntakeFile[] = [];
     this.#files = [];
     try {
-      // ⛔ First make earlier releases refuse the store. They would open it without these entries.
-      await store.setHasIntake(true);
       for (const name of INTAKE_NAMES) {
         const file = await store.disk.open(name, { create: true });
         this.#files.push(file);
         await this.#allocate(file, fileBytesMin);
-        created.push({ file, writer: new IntakeWriter(fileBytesMin, crc) });
+        created.push({ file, writer: new IntakeWriter(fileBytesMin, { crc, id }) });
       }
+      // ⛔ Record the id before the first round, because recovery ignores the files without it. But
+      // record it after their creation. A snapshot that has the id then has the files too, and its
+      // restore replaces their later content.
+      await store.setIntakeId(id);
     } catch (error) {
       await this.#remove();
       throw error;
@@ -367,7 +376,7 @@ export class Intake {
       sizeBytes <= FILE_SHARE_MAX * Math.min(store.appendedBytes, store.stats.fileBytes);
     try {
       if (mayGrow) await this.#allocate(used.file, sizeBytes);
-      if (mayGrow) used.writer = new IntakeWriter(sizeBytes, crc);
+      if (mayGrow) used.writer = new IntakeWriter(sizeBytes, { crc, id: store.intakeId! });
     } catch (error) {
       return this.#block(error);
     }
@@ -383,7 +392,7 @@ export class Intake {
   }
 
   #use(next: IntakeFile): void {
-    next.writer.restart({ salt: this.#options.random.nextU32(), serial: ++this.#serial });
+    next.writer.restart(this.#options.random.nextU32());
     this.#current = next;
   }
 

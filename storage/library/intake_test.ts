@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { drain, newDrive, openWalrusOn, withMethods } from "../../tests/helpers/storage/mod.ts";
+import type { SimDrive } from "../../tests/sim/world/mod.ts";
 import { getU32 } from "../../world/mod.ts";
 import { DiskFullError } from "../common/mod.ts";
 import { CHECKPOINT_NAMES } from "../layout/mod.ts";
@@ -9,6 +10,10 @@ import { INTAKE_LIMITS } from "./intake.ts";
 const OPTIONS = { fsync: "none", intakeLimits: { ...INTAKE_LIMITS, commitsMin: 1 } } as const;
 const textAt = (offset: number) => `${offset}`.padEnd(1000);
 const textsUpTo = (count: number) => Array.from({ length: count }, (_, offset) => textAt(offset));
+
+function versionsOf(drive: SimDrive): number[] {
+  return CHECKPOINT_NAMES.map((name) => getU32(drive.copyFile(name), 12));
+}
 
 /** Opens a log whose intake has started, and whose store's commits can be stalled. */
 async function started(drive = newDrive()) {
@@ -19,7 +24,7 @@ async function started(drive = newDrive()) {
     }));
   const append = () => walrus.appendForTopic("t", textAt(walrus.topicEntryCount("t")));
   await append();
-  while (!drive.names().includes("intake-b")) await delay(1);
+  while (versionsOf(drive).some((version) => version === 1)) await delay(1);
   await delay(10);
   return { append, disk, drive, walrus };
 }
@@ -57,10 +62,9 @@ Deno.test("The intake keeps the entries that a full disk blocks, and they can be
 
 Deno.test("The intake raises the format version until it is closed", async () => {
   const { drive } = await started();
-  const versions = () => CHECKPOINT_NAMES.map((name) => getU32(drive.lookUp(name)!.copy(), 12));
-  assert(versions().includes(2));
+  assert.deepEqual(versionsOf(drive), [3, 3]);
   await (await openWalrusOn(drive)).close();
-  assert.deepEqual(versions(), [1, 1]);
+  assert.deepEqual(versionsOf(drive), [1, 1]);
   assert.deepEqual(drive.names().filter((name) => name.startsWith("intake")), []);
 });
 
@@ -76,5 +80,16 @@ Deno.test("The intake takes a small append in the turn in which a large one is c
     const later = appendLarge("other").then(() => Promise.all([append(), appendLarge("t")]));
     assert.equal(await appendLarge("t"), offset + 1);
     assert.deepEqual(await later, [offset + 2, offset + 3]);
+  }
+});
+
+Deno.test("The intake is recovered from either checkpoint alone", async () => {
+  for (const name of CHECKPOINT_NAMES) {
+    const { append, drive } = await started();
+    for (let count = 1; count < 10; count++) await append();
+    drive.kill();
+    drive.flipBit(name, 30, 0);
+    await using reopened = await openWalrusOn(drive);
+    assert.deepEqual(await drain(reopened, "t"), textsUpTo(10));
   }
 });

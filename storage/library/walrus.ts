@@ -236,7 +236,7 @@ export class Walrus implements AsyncDisposable {
         trimsLazily: durability === "none",
         ahead: new Map(),
       };
-      const deps = { clock, crc, disk, durability, host, limits: intakeLimits, random };
+      const deps = { clock, crc, disk, durability, host, limits: intakeLimits, logger, random };
       const walrus = new Walrus(store, deps);
       await walrus.#recoverIntake();
       // The last process has not trimmed its topics at its end.

@@ -29,8 +29,10 @@ import {
   type ExtentImage,
   FRAME_HEADER_BYTES,
   type FrameKey,
+  INTAKE_NAMES,
   isLostSector,
   isSectorStart,
+  LEGACY_INTAKE_ID,
   type LogImage,
   type LogPoint,
   newLogImage,
@@ -193,6 +195,10 @@ export async function recover(
   const startMs = world.clock.nowMs();
   const { cold, isFallback, lastCommit } = checkpoint;
   if (!world.isReadOnly) cold.assertRecoverable();
+  // ⛔ 0.8.0 recorded a new intake in only one checkpoint, which may be the unreadable one.
+  if (isFallback && INTAKE_NAMES.some((name) => files.otherFiles.has(name))) {
+    checkpoint.image.intakeId ??= LEGACY_INTAKE_ID;
+  }
   const clean = checkpoint.image.isClean && !isFallback;
   const report: RecoveryReport = {
     clean,

@@ -146,7 +146,8 @@ export async function verifyStore(
     const verifier = new Verifier({ disk: reads, files, key }, visitor);
     const logs: VerifiedLog[] = [];
     const { cold } = checkpoint;
-    const intake = await readIntake(disk, crc) ?? new Map<string, IntakeLog>();
+    const foundIntake = await readIntake(disk, { crc, id: image.intakeId });
+    const intake = foundIntake?.logs ?? new Map<string, IntakeLog>();
     const known = new Set(image.logs.map(({ name }) => name));
     const onlyInIntake = [...intake.keys()].filter((name) => !known.has(name))
       .map((name, index) => newLogImage(image.nextLogId + index, name, null));

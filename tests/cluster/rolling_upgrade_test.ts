@@ -114,7 +114,7 @@ testWithLastRelease(
           new Deno.Command(Deno.execPath(), { args: [...args, `${turn}`, ending] }).output();
         if (turn === 4) {
           // The killed turn has left an intake, which only this version can read.
-          assert.match(new TextDecoder().decode((await run()).stderr), /has format version 2/);
+          assert.match(new TextDecoder().decode((await run()).stderr), /has format version 3/);
           await (await Walrus.open({ dataDir })).close();
         }
         const { code, signal, stderr } = await run();

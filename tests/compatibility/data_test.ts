@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { sendHttp } from "../sim/clients/http_client.ts";
 import { awaitLeaders, call, checkContents, HOUR_MS } from "./stored/contents.ts";
-import { checkLibrary } from "./stored/library.ts";
+import { checkLibrary, type FrozenLibrary } from "./stored/library.ts";
 import {
   type Files,
   type FrozenCluster,
@@ -78,6 +78,14 @@ for (const version of frozenVersions()) {
   Deno.test(`${version}: the library opens its data directory`, () =>
     requireCompatible({ version, advice }, () => checkLibrary(readFrozen(version, "library"))));
 }
+
+Deno.test("0.8.0: the library recovers the intake from either checkpoint alone", async () => {
+  for (const lost of ["checkpoint-a", "checkpoint-b"]) {
+    const frozen: FrozenLibrary = readFrozen("0.8.0", "library");
+    delete frozen.files[lost];
+    assert.deepEqual(await checkLibrary(frozen), []);
+  }
+});
 
 Deno.test("freezeCluster() still reaches every feature, and this build serves the contents", async () => {
   const checks = checksOf(await freezeCluster());

@@ -23,6 +23,11 @@ export const PLANTED_INTAKE_BUGS: Readonly<Record<string, PlantedBug>> = {
     from: "if (firstOffset !== endOffset) return false;",
     to: "if (firstOffset < endOffset) return false;",
   }),
+  staleIntakeReplayed: tested("recovery ignores the intake of another state", {
+    file: FORMAT,
+    from: "idOf(bytes) === id",
+    to: "idOf(bytes) >= 0",
+  }),
   intakeUnsorted: tested("recovery takes the older file first", {
     file: FORMAT,
     from: "a.firstOffset - b.firstOffset",

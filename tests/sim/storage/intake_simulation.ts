@@ -10,6 +10,9 @@
  * - The read position is not beyond what a reader has asked for.
  * - `verify` has counted the same entries before.
  *
+ * At the end, the files of an earlier crash are copied over the crashed directory. The result must
+ * have the same content as those files alone.
+ *
  * Run seeds with `deno run -A tests/sim/storage/intake_simulation.ts FROM COUNT`.
  *
  * @module
@@ -47,6 +50,8 @@ class IntakeSimulation {
   readonly #topics: Model[];
   /** `null` between two processes. */
   #walrus: Walrus | null = null;
+  /** The files after each crash. */
+  readonly #backups: Map<string, Uint8Array>[] = [];
   #calls = 0;
   #boots = 0;
   #starts = 0;
@@ -66,16 +71,52 @@ class IntakeSimulation {
     try {
       await this.#open();
       for (let life = 0; life < LIVES; life++) {
-        for (let left = this.#random.below(STEPS_MAX); left > 0; left--) {
-          this.#operate(this.#walrus!, this.#random.pick(this.#topics));
-          for (let steps = this.#random.below(4); steps > 0; steps--) await this.#clock.step();
-        }
+        await this.#work();
         await this.#restart();
         if (this.#failure !== null) throw this.#failure;
       }
+      await this.#work();
+      await this.#checkRestore(this.#random.pick(this.#backups));
+      if (this.#failure !== null) throw this.#failure;
     } finally {
       disable();
     }
+  }
+
+  async #work(): Promise<void> {
+    for (let left = this.#random.below(STEPS_MAX); left > 0; left--) {
+      this.#operate(this.#walrus!, this.#random.pick(this.#topics));
+      for (let steps = this.#random.below(4); steps > 0; steps--) await this.#clock.step();
+    }
+  }
+
+  async #checkRestore(backup: Map<string, Uint8Array>): Promise<void> {
+    const drive = this.#drive;
+    const restore = async () => {
+      for (const [name, bytes] of backup) drive.putFile(name, bytes.slice());
+      const walrus = await this.#clock.settle(this.#start());
+      const content: { readOffset: number; texts: string[] }[] = [];
+      for (const { name } of this.#topics) {
+        const readOffset = await this.#clock.settle(walrus.topicReadOffset(name));
+        const texts: string[] = [];
+        while (readOffset + texts.length < walrus.topicEntryCount(name)) {
+          const entries = await this.#clock.settle(
+            walrus.readFrom(name, readOffset + texts.length),
+          );
+          texts.push(...entries.map((entry) => entry.text()));
+        }
+        content.push({ readOffset, texts });
+      }
+      drive.crash();
+      return content;
+    };
+    this.#walrus = null;
+    this.#crash();
+    drive.clearFaults();
+    drive.capacityBytes = Infinity;
+    const overCrashed = await restore();
+    for (const name of drive.names()) drive.loseFile(name);
+    assert.deepEqual(overCrashed, await restore(), "a restore has the content of its backup");
   }
 
   #operate(walrus: Walrus, topic: Model): void {
@@ -150,6 +191,7 @@ class IntakeSimulation {
       await this.#clock.runFor(random.below(60));
       mayLackUnsynced = this.#crash() || mayLackUnsynced;
     }
+    this.#backups.push(this.#drive.copyFiles());
     const world = { disk: this.#drive.mount(), clock: this.#clock, crc: crc32cByTables };
     const report = await this.#clock.settle(verifyStore({ ...world, bootId: `${this.#boots}` }));
     this.#drive.kill();
