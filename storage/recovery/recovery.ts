@@ -151,13 +151,16 @@ export async function readCheckpoint(
     if (image === null) damaged.push(name);
     else found.push({ image, file: { name, bytes } });
   }
-  const newest = found.sort((a, b) => b.image.sequence - a.image.sequence)[0];
+  const [newest, older] = found.sort((a, b) => b.image.sequence - a.image.sequence);
   if (newest !== undefined) {
     // The two files are written alternately, so only a new store has a single checkpoint file.
     if (newest.image.sequence > 1) damaged.push(...missing);
     const cold = new FoundColdLogs(disk, { crc, image: newest.image });
     if (newest.image.coldList !== undefined) await cold.addTo(newest.image.logs);
     const lastCommit = await readLastCommit(disk, { crc, image: newest.image });
+    if (lastCommit.record === null && older !== undefined) {
+      await rejectLeftover(disk, { crc, newest, older });
+    }
     const isFallback = found.length < CHECKPOINT_NAMES.length ||
       newest.image.sequence < lastCommit.checkpointSequence;
     return { ...newest, cold, lastCommit, isFallback, damaged };
@@ -165,6 +168,27 @@ export async function readCheckpoint(
   if (failure !== null) throw failure;
   await rejectForeign(disk, damaged);
   return null;
+}
+
+/**
+ * Rejects a newest checkpoint that has no commit record, if the older one has one and is not its
+ * predecessor. That happens when a backup with one checkpoint is copied over another directory. The
+ * leftover checkpoint would describe frames that the backup's data files don't have.
+ */
+async function rejectLeftover(
+  disk: ReadableDisk,
+  { crc, newest, older }:
+    & { crc: Crc32c }
+    & Record<"newest" | "older", Pick<FoundCheckpoint, "image" | "file">>,
+): Promise<void> {
+  const { image } = older;
+  const { sequence, storeId } = newest.image;
+  if (image.storeId === storeId && image.sequence + 1 === sequence) return;
+  if ((await readLastCommit(disk, { crc, image })).record === null) return;
+  throw new ForeignDirectoryError(
+    `${newest.file!.name} belongs to another data directory, or to a later state of this one. ` +
+      "Nothing was changed. Move that file away, or restore the backup into an empty directory.",
+  );
 }
 
 /** The problem description for a directory that has, or had, data but contains no checkpoint. */
