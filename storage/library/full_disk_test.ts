@@ -96,12 +96,14 @@ Deno.test("Walrus.sync() covers a held append that returns to the store during t
       },
     }));
   const count = await fill(walrus);
+  const sizeBytes = walrus.topicSize("topic");
   drive.capacityBytes = Infinity;
   const synced = Promise.withResolvers<void>();
   // Restoring the reserve is the last step before the retry. A slow sync starts just then.
   onAllocate = async () => {
     onAllocate = null;
-    assert.equal(walrus.topicEntryCount("topic"), count, "the append is held");
+    assert.equal(walrus.topicSize("topic"), sizeBytes, "the append is held");
+    assert.equal(walrus.topicEntryCount("topic"), count + 1);
     await walrus.commit("topic", 1);
     commitMs = 50;
     synced.resolve(walrus.sync());

@@ -74,7 +74,7 @@ export class PendingAppends {
     if (this.#held.length > 0 && (!fits || this.#held.length >= HELD_MAX)) this.release();
     const isLight = this.#pendingBytes < HEAVY_BYTES_MIN;
     if (this.#held.length > 0 || (fits && topic.bypassingCount > 0 && isLight)) {
-      this.#held.push({ append, batch: copyOf(batch) });
+      this.#hold(append, copyOf(batch));
     } else this.#start(append, batch, { isRetry: false });
     return append.result.promise;
   }
@@ -84,9 +84,10 @@ export class PendingAppends {
     if (this.#retrying !== null) return;
     // The store can reject a new append at once, and an earlier one only when its commit fails.
     for (const held of this.#held.splice(0).sort((a, b) => a.append.serial - b.append.serial)) {
+      held.append.topic.heldCount -= held.batch.entryCount;
       try {
         if (this.#retrying === null) this.#start(held.append, held.batch, { isRetry });
-        else this.#held.push(held);
+        else this.#hold(held.append, held.batch);
       } catch (error) {
         held.append.result.reject(error);
       }
@@ -131,8 +132,13 @@ export class PendingAppends {
 
   /** Holds an append while space is freed. It keeps `batch`. */
   holdForSpace(append: Append, batch: RecordBatch): void {
-    this.#held.push({ append, batch });
+    this.#hold(append, batch);
     this.#retrying ??= this.#retry();
+  }
+
+  #hold(append: Append, batch: RecordBatch): void {
+    this.#held.push({ append, batch });
+    append.topic.heldCount += batch.entryCount;
   }
 
   async #retry(): Promise<void> {

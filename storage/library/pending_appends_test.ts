@@ -49,3 +49,20 @@ Deno.test("Walrus.batchAppendForTopic() of no entries does not expose an append 
   await assert.rejects(failing, DiskFullError);
   assert.equal(await walrus.readNext("topic", { checkpoint: true }), null);
 });
+
+Deno.test("Walrus.topicEntryCount() is the offset of the next append while others are held", async () => {
+  for (const fsync of ["none", { ms: 5 }, "each"] as const) {
+    const drive = newDrive({ latencyMs: { min: 0, max: 1 } });
+    await using walrus = await openWalrusOn(drive, { fsync });
+    const write = async (writer: number) => {
+      for (let count = 0; count < 100; count++) {
+        // A large append goes to the store, and holds the small ones after it.
+        const payload = new Uint8Array(writer === 0 && count % 10 === 9 ? 200_000 : 100);
+        const expected = walrus.topicEntryCount("topic");
+        assert.equal(walrus.topicEntryCounts().get("topic") ?? 0, expected);
+        assert.equal(await walrus.appendForTopic("topic", payload), expected);
+      }
+    };
+    await Promise.all(Array.from({ length: 10 }, (_, writer) => write(writer)));
+  }
+});

@@ -95,6 +95,8 @@ export class Topic {
   readonly tail: TopicTail = new TopicTail();
   /** Number of entries in the intake's current round. */
   unwrittenCount = 0;
+  /** Number of entries that `PendingAppends` holds. They follow {@link endOffset}. */
+  heldCount = 0;
   /** Number of the callers' appends that are in flight in the log. */
   bypassingCount = 0;
   /** Whether the intake has a read position that the log lacks. */
@@ -133,9 +135,14 @@ export class Topic {
     return (this.#nextAppend ??= Promise.withResolvers()).promise;
   }
 
-  /** The offset of the next append. */
+  /** One past the last entry that the log or the intake has accepted. */
   get endOffset(): number {
     return Math.max(this.log.endOffset, this.tail.endOffset) + this.unwrittenCount;
+  }
+
+  /** The offset that a caller's next append gets. */
+  get nextOffset(): number {
+    return this.endOffset + this.heldCount;
   }
 
   /** The size of the stored entries, including those in the intake. */

@@ -635,7 +635,7 @@ export class Walrus implements AsyncDisposable {
    */
   topicEntryCount(topic: string): number {
     SIGNATURES.topicEntryCount.validate(arguments);
-    return this.#topics.get(topic)?.endOffset ?? 0;
+    return this.#topics.get(topic)?.nextOffset ?? 0;
   }
 
   /**
@@ -652,7 +652,7 @@ export class Walrus implements AsyncDisposable {
    * ```
    */
   topicEntryCounts(): Map<string, number> {
-    return new Map([...this.#topics].map(([name, { endOffset }]) => [name, endOffset]));
+    return new Map([...this.#topics].map(([name, { nextOffset }]) => [name, nextOffset]));
   }
 
   /**
