@@ -6,10 +6,12 @@
  * | ----- | ----- |
  * | 4 + 8 | a random number for this use of the file · the intake's id, as a double |
  * | … | *rounds*: CRC-32C (4), length of the records (4), records |
+ * | 4 + 4 | *end marker*: the last round's checksum again · 0. The next round overwrites it. |
  *
  * A round's checksum covers its length and its records, and continues the checksum of the previous
  * round, or of the first 12 bytes. So the first invalid round ends the file, whether it is torn or
- * remains from an earlier use.
+ * remains from an earlier use. If that place has no end marker, the file has a *torn tail*: a crash
+ * or damage has taken rounds. The files of 0.8.0 have no end marker.
  *
  * A backup that is copied over a crashed directory leaves that directory's intake in place. Its
  * read positions would consume the backup's entries. So each pair of files has a random id, which
@@ -26,7 +28,7 @@
  */
 
 import { asU32, type Random, type ReadableDisk } from "../../world/mod.ts";
-import { type Crc32c, type RecordBatch, RecordReader } from "../common/mod.ts";
+import { type Crc32c, type RecordBatch, RecordReader, type RecoveryReport } from "../common/mod.ts";
 
 /** The intake alternates between these files. */
 export const INTAKE_NAMES: readonly string[] = ["intake-a", "intake-b"];
@@ -39,9 +41,11 @@ const ID_MIN = 2 ** 52;
 const ID_AT = 4;
 const FILE_HEADER_BYTES = 12;
 const ROUND_HEADER_BYTES = 8;
+/** The size of the end marker, which must be written with each round. */
+export const INTAKE_END_BYTES: number = ROUND_HEADER_BYTES;
 const RECORD_HEADER_BYTES = 16;
 const NEW_NAME = 2 ** 32 - 1;
-/** An upper bound of the headers and the name that can precede a record's content. */
+/** An upper bound of the headers, the name and the end marker around a record's content. */
 export const INTAKE_OVERHEAD_BYTES_MAX = 1024;
 
 /** Returns the id for a new pair of files. It has 52 random bits. */
@@ -95,13 +99,15 @@ export class IntakeWriter {
     this.#put(index, offset, content);
   }
 
-  /** Ends the round. Returns the start of the bytes to write, which reach up to {@link end}. */
+  /** Ends the round. Returns the start of the bytes to write. The end marker is at {@link end}. */
   finishRound(): number {
     const at = this.#roundStart;
     const start = this.#finishedEnd;
     this.#view.setUint32(at + 4, asU32(this.end - at - ROUND_HEADER_BYTES), true);
     this.#checksum = this.#crc(this.bytes, at + 4, this.end, this.#checksum);
     this.#view.setUint32(at, asU32(this.#checksum), true);
+    this.#view.setUint32(this.end, asU32(this.#checksum), true);
+    this.#view.setUint32(this.end + 4, 0, true);
     this.#roundStart = -1;
     this.#finishedEnd = this.end;
     return start;
@@ -136,6 +142,8 @@ export interface FoundIntake {
   readonly logs: Map<string, IntakeLog>;
   /** The names of the stale files. */
   readonly stale: string[];
+  /** The torn tails. `position` is the number of intact rounds in the file. */
+  readonly torn: RecoveryReport["torn"];
 }
 
 /**
@@ -149,14 +157,19 @@ export async function readIntake(
 ): Promise<FoundIntake | null> {
   const files = await Promise.all(INTAKE_NAMES.map((name) => disk.readSmall(name)));
   if (files.every((bytes) => bytes === null)) return null;
-  const found: FoundIntake = { logs: new Map(), stale: [] };
+  const found: FoundIntake = { logs: new Map(), stale: [], torn: [] };
   const { logs } = found;
   for (const [index, file] of INTAKE_NAMES.entries()) {
     const bytes = files[index];
     // A file has only zeroes until its first round.
-    if (!bytes?.some((byte) => byte !== 0) || bytes.length < FILE_HEADER_BYTES) continue;
-    if (idOf(bytes) === id) decodeFile(bytes, { crc, logs });
-    else found.stale.push(file);
+    if (!bytes?.some((byte) => byte !== 0)) continue;
+    const isOwn = bytes.length >= FILE_HEADER_BYTES && idOf(bytes) === id;
+    const { hasEndMarker, ...end } = decodeFile(bytes, { crc, logs: isOwn ? logs : new Map() });
+    // Only the checksum of the first round tells another id from a damaged one.
+    if (id === undefined || (!isOwn && end.position > 0)) found.stale.push(file);
+    else if (!hasEndMarker && id !== LEGACY_INTAKE_ID) {
+      found.torn.push({ log: "intake", file, ...end });
+    }
   }
   for (const { appends } of logs.values()) appends.sort((a, b) => a.firstOffset - b.firstOffset);
   return found;
@@ -179,18 +192,24 @@ export function appendsFrom({ appends }: IntakeLog, endOffset: number): IntakeAp
   });
 }
 
+/** Adds the valid rounds to `logs`. Returns their number as `position`, and where they end. */
 function decodeFile(
   bytes: Uint8Array,
   { crc, logs }: { crc: Crc32c; logs: Map<string, IntakeLog> },
-): void {
+): { position: number; fileOffset: number; hasEndMarker: boolean } {
+  const end = { position: 0, fileOffset: 0, hasEndMarker: false };
+  if (bytes.length < FILE_HEADER_BYTES) return end;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const named: IntakeLog[] = [];
   let checksum = crc(bytes, 0, FILE_HEADER_BYTES, 0);
   for (let at = FILE_HEADER_BYTES; at + ROUND_HEADER_BYTES <= bytes.length;) {
     const roundEnd = at + ROUND_HEADER_BYTES + view.getUint32(at + 4, true);
-    if (roundEnd > bytes.length) return;
+    end.hasEndMarker = roundEnd === at + INTAKE_END_BYTES && view.getUint32(at, true) === checksum;
+    if (end.hasEndMarker || roundEnd > bytes.length) break;
     checksum = crc(bytes, at + 4, roundEnd, checksum);
-    if (checksum !== view.getUint32(at, true)) return;
+    if (checksum !== view.getUint32(at, true)) break;
+    end.position++;
+    end.fileOffset = roundEnd;
     for (at += ROUND_HEADER_BYTES; at < roundEnd;) {
       const index = view.getUint32(at, true);
       const offset = view.getFloat64(at + 8, true);
@@ -210,4 +229,5 @@ function decodeFile(
       else log.appends.push({ firstOffset: offset, bytes: content, count, entryCount: count });
     }
   }
+  return end;
 }

@@ -39,6 +39,7 @@ import {
 } from "../common/mod.ts";
 import {
   appendsFrom,
+  INTAKE_END_BYTES,
   INTAKE_NAMES,
   INTAKE_OVERHEAD_BYTES_MAX,
   IntakeWriter,
@@ -145,6 +146,7 @@ export class Intake {
     const { crc, logger, store } = this.#options;
     const found = await readIntake(store.disk, { crc, id: store.intakeId });
     if (found === null) return;
+    for (const torn of found.torn) logger.log("warn", "truncated a torn tail", torn);
     for (const file of found.stale) {
       logger.log("warn", "discarded a file of another log, or of another state of this one", {
         file,
@@ -258,10 +260,11 @@ export class Intake {
     const round = this.#round;
     this.#round = [];
     const at = writer.finishRound();
-    const { bytes: buffer, end } = writer;
+    const buffer = writer.bytes;
+    const length = writer.end + INTAKE_END_BYTES - at;
     try {
       if (store.failure !== null) throw store.failure;
-      store.disk.writeNow({ file, fileOffset: at, buffer, bufferOffset: at, length: end - at });
+      store.disk.writeNow({ file, fileOffset: at, buffer, bufferOffset: at, length });
     } catch (error) {
       this.#block(error);
       for (const { append, end, entryCount, start } of round) {

@@ -3,9 +3,12 @@ import { setTimeout as delay } from "node:timers/promises";
 import { drain, newDrive, openWalrusOn, withMethods } from "../../tests/helpers/storage/mod.ts";
 import type { SimDrive } from "../../tests/sim/world/mod.ts";
 import { getU32 } from "../../world/mod.ts";
-import { DiskFullError } from "../common/mod.ts";
+import { LineLogger, RealClock, RealRandom } from "../../world/real/mod.ts";
+import { crc32cByTables, DiskFullError } from "../common/mod.ts";
 import { CHECKPOINT_NAMES } from "../layout/mod.ts";
+import { verifyStore } from "../recovery/mod.ts";
 import { INTAKE_LIMITS } from "./intake.ts";
+import { Walrus } from "./walrus.ts";
 
 const OPTIONS = { fsync: "none", intakeLimits: { ...INTAKE_LIMITS, commitsMin: 1 } } as const;
 const textAt = (offset: number) => `${offset}`.padEnd(1000);
@@ -91,5 +94,33 @@ Deno.test("The intake is recovered from either checkpoint alone", async () => {
     drive.flipBit(name, 30, 0);
     await using reopened = await openWalrusOn(drive);
     assert.deepEqual(await drain(reopened, "t"), textsUpTo(10));
+  }
+});
+
+Deno.test("The intake reports a damaged file in the log and in verifyStore(), and no intact one", async () => {
+  const damages: Record<string, (drive: SimDrive) => void> = {
+    none: () => {},
+    id: (drive) => drive.flipBit("intake-a", 6, 0),
+    length: (drive) => drive.flipBit("intake-a", 19, 0),
+    entry: (drive) => drive.flipBit("intake-a", 5000, 0),
+    cut: (drive) => drive.cutFile("intake-a", 5000),
+    zeroes: (drive) => drive.putFile("intake-a", drive.copyFile("intake-a").fill(0, 4096)),
+  };
+  for (const [name, damage] of Object.entries(damages)) {
+    const { append, drive } = await started();
+    // The first file is in its second use, so older rounds follow its end.
+    for (let count = 1; count < 140; count++) await append().then(() => delay(0));
+    drive.kill();
+    damage(drive);
+    const clock = new RealClock();
+    const world = { clock, crc: crc32cByTables, random: new RealRandom() };
+    const { bad } = (await verifyStore({ ...world, disk: drive.mount() }))!;
+    const expected = name === "none" ? [] : ["intake-a"];
+    assert.deepEqual(bad.map(({ file }) => file), expected, name);
+    drive.kill();
+    const lines: string[] = [];
+    const logger = new LineLogger({ threshold: "warn", sink: (line) => lines.push(line), clock });
+    await (await Walrus.openIn({ ...world, disk: drive.mount(), logger })).close();
+    assert.deepEqual(lines.map((line) => /torn tail.*(intake-.)/.exec(line)?.[1]), expected, name);
   }
 });

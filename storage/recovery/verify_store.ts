@@ -161,7 +161,9 @@ export async function verifyStore(
       if (log.cold !== undefined) await cold.makeWarm([log]);
       logs.push(await verifier.verify(log, journaled.get(log.id) ?? [], intake.get(log.name)));
     }
-    const torn = report.torn.map(({ position, ...location }): BadFrame => (
+    const torn = report.torn.concat(foundIntake?.torn ?? []).map((
+      { position, ...location },
+    ): BadFrame => (
       { ...location, firstPosition: position, endPosition: position, kind: "torn" }
     ));
     const journal: BadFrame[] = catalogCorruption === null
