@@ -373,6 +373,10 @@ export class WalStore implements LogStore {
     return this.#eraser.freeJournal();
   }
 
+  returnSpace(): Promise<void> {
+    return this.#eraser.returnSpace();
+  }
+
   async restoreReserve(): Promise<void> {
     // Empty data files may still occupy the space.
     await this.#checkpoints.idle();

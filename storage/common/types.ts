@@ -433,6 +433,11 @@ export interface LogStore {
    */
   freeJournal(): Promise<void>;
   /**
+   * Returns freed space beyond `freeBytesRetained` to the file system, as {@link erase} does, but
+   * writes no checkpoint and no zeroes. Never rejects.
+   */
+  returnSpace(): Promise<void>;
+  /**
    * Tries to restore the reserved space, without which a full disk rejects appends. It does nothing
    * if that space is complete, and never rejects.
    */

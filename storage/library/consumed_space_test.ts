@@ -88,3 +88,36 @@ Deno.test("Walrus frees the consumed entries of a killed process without a read 
   assert.equal(walrus.topicSize("small"), 0);
   assert.equal(walrus.topicSize("unread"), 3 * MIB);
 });
+
+Deno.test("Walrus without fsync creates no large files ahead of small appends", async () => {
+  const drive = newDrive();
+  await using walrus = await openWalrusOn(drive, { fsync: "none" });
+  const payload = new Uint8Array(MIB / 16);
+  for (let count = 0; count < 16 * 80; count++) await walrus.appendForTopic("t", payload);
+  await walrus.sync();
+  assert(drive.usedBytes < 150 * MIB, `${drive.usedBytes} bytes`);
+});
+
+Deno.test("Walrus.open() and close() return the consumed space of a file that is still in use", async () => {
+  const limits = {
+    ...TINY_LIMITS,
+    fileBytesMin: 4 * MIB,
+    fileBytesMax: 4 * MIB,
+    batchBytesMax: MIB,
+  };
+  for (const ending of ["close", "kill"]) {
+    const drive = newDrive();
+    const walrus = await openWalrusOn(drive, { ...UNSYNCED, limits });
+    await walrus.appendForTopic("kept", "entry");
+    for (let count = 0; count < 300; count++) await walrus.appendForTopic("t", "x".repeat(10_000));
+    await walrus.commit("t", 300);
+    await walrus.sync();
+    const usedBytes = drive.usedBytes;
+    if (ending === "close") await walrus.close();
+    else await openWalrusOn(drive, { ...UNSYNCED, limits });
+    assert(drive.usedBytes < usedBytes - 2 * MIB, `${ending}: ${drive.usedBytes} of ${usedBytes}`);
+    await using reopened = await openWalrusOn(drive, { ...UNSYNCED, limits });
+    assert.equal((await reopened.readFrom("kept", 0))[0]!.text(), "entry");
+    assert.equal(await reopened.appendForTopic("t", "next"), 300);
+  }
+});

@@ -241,6 +241,7 @@ export class Walrus implements AsyncDisposable {
       await walrus.#recoverIntake();
       // The last process has not trimmed its topics at its end.
       if (!store.recovery.clean) await walrus.#trim(isLarge);
+      await store.returnSpace();
       return walrus;
     } catch (error) {
       await disk.close();
@@ -741,6 +742,7 @@ export class Walrus implements AsyncDisposable {
       // After a clean shutdown, an unused topic has consumed entries only if that trim has failed.
       const { clean } = this.#store.recovery;
       await this.#trim((topic) => !clean || topic.hasReadPosition || isLarge(topic));
+      await this.#store.returnSpace();
       await this.#store.close().finally(() => this.#disk.close());
       this.#appends.flush();
     }

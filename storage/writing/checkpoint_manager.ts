@@ -249,7 +249,7 @@ export class CheckpointManager {
       );
       this.freeReleased(cycle);
     }
-    this.upkeep.maybeGrowAhead(cycle, this.#options.layout.bypassingCount);
+    this.upkeep.maybeGrowAhead(this.#options.layout.bypassingCount);
     const { reserve } = this.#options;
     reserve.setJournaledBytes(this.commit.journaled.bytes);
     if (this.#isEpochExhausted) this.commit.requestNewEpoch();

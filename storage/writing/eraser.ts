@@ -164,6 +164,15 @@ export class Eraser {
     return this.runBetweenPasses(() => this.#advanceCheckpoints()).catch(() => {});
   }
 
+  /** See `LogStore.returnSpace`. The ranges that stay allocated are left to the next pass. */
+  returnSpace(): Promise<void> {
+    return this.runBetweenPasses(async () => {
+      if (this.#options.commit.failure !== null) return;
+      for (const file of this.#store.files.withSpace()) file.beginErasure();
+      await this.#punchSurplus();
+    }).catch(() => {});
+  }
+
   /** Only one caller at a time may force a checkpoint, so all of them queue here. */
   runBetweenPasses(work: () => Promise<void>): Promise<void> {
     const pass = this.#pass.then(work);

@@ -4,7 +4,6 @@
  * @module
  */
 
-import type { Cycle } from "./cycle.ts";
 import type { DataFile } from "../layout/mod.ts";
 import type { StoreDeps } from "./store_parts.ts";
 
@@ -81,21 +80,16 @@ export class FileUpkeep {
    *
    * @param bypassingCount The number of logs that bypass the journal.
    */
-  maybeGrowAhead(cycle: Cycle, bypassingCount: number): void {
+  maybeGrowAhead(bypassingCount: number): void {
     const { clock, files, limits } = this.#store;
     if (files.totalBytes < GROW_AHEAD_FILES_MIN * limits.fileBytesMin) return;
-    // Creating a file needs an fsync, which waits while a checkpoint flushes the page cache. Under
-    // a heavy load without syncs, the free space must last for that long.
-    const isStreaming = !cycle.isAnySynced && cycle.pendingBytes >= limits.cycleBytesMin;
-    const hasSpace = isStreaming
-      ? files.freeBytes >= Math.min(limits.checkpointEveryBytes, files.totalBytes) / 2
-      : files.hasCapacityFor(2 * limits.extentBytesMax);
+    const hasSpace = files.hasCapacityFor(2 * limits.extentBytesMax);
     if (hasSpace || clock.nowMs() < this.#growAheadAtMs) return;
     this.#growAheadAtMs = Infinity;
     // A commit syncs each file that it writes, so the next extents of all busy logs should share
     // one.
     const extents = Math.max(2 * bypassingCount, bypassingCount > 1 ? SHARED_FILE_EXTENTS_MIN : 0);
-    const wantedBytes = isStreaming ? limits.checkpointEveryBytes : extents * limits.extentBytesMax;
+    const wantedBytes = extents * limits.extentBytesMax;
     const growing = files.grow(limits.extentBytesMax, { wantedBytes }).then(
       () => {
         this.#growAheadAtMs = -Infinity;
