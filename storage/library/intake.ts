@@ -33,6 +33,7 @@ import {
   type Crc32c,
   DiskFullError,
   type FsyncPolicy,
+  type Log,
   type LogStore,
   type RecordBatch,
   RecordBatchBuilder,
@@ -126,6 +127,8 @@ export class Intake {
   #round: Unwritten[] = [];
   /** The topics with entries or a read position that the store has not written yet. */
   readonly #topics: Set<Topic> = new Set();
+  /** The logs that were created or appended to since their last sync. */
+  readonly #unsyncedLogs: Set<Log> = new Set();
   #batch = new RecordBatchBuilder();
   /** Resolves when the store has written or rejected all batches so far. */
   #handedOver: Promise<void> = Promise.resolve();
@@ -157,7 +160,7 @@ export class Intake {
     for (const [name, log] of found.logs) {
       const topic = topicOf(name);
       for (const { bytes, entryCount, firstOffset } of appendsFrom(log, topic.endOffset)) {
-        topic.tail.add(bytes, { firstOffset, start: 0, end: bytes.length });
+        topic.addToTail(bytes, { firstOffset, start: 0, end: bytes.length });
         topic.onCommitted(firstOffset + entryCount);
       }
       if (log.readOffset > 0) await topic.restorePosition(log.readOffset);
@@ -170,6 +173,11 @@ export class Intake {
    */
   onBypassed(): void {
     if (--this.#commitsLeft === 0) void this.#change(() => this.#create());
+  }
+
+  /** Call this when a log is created or gets an append, so that {@link sync} covers it. */
+  onLogChanged(log: Log): void {
+    this.#unsyncedLogs.add(log);
   }
 
   /** Returns whether a record of this size can be added now. It may switch to the other file. */
@@ -276,7 +284,7 @@ export class Intake {
     for (const unwritten of round) {
       const { append: { result, topic }, entryCount, firstOffset } = unwritten;
       topic.unwrittenCount -= entryCount;
-      topic.tail.add(buffer, unwritten);
+      topic.addToTail(buffer, unwritten);
       this.#topics.add(topic);
       topic.onCommitted(firstOffset + entryCount);
       result.resolve(firstOffset);
@@ -311,12 +319,12 @@ export class Intake {
     // ⛔ Drop the entries within the commit. It may include a large append, and the next round can
     // follow that one before a promise's callback runs. The tail would then have a gap.
     const resolve = () => {
-      tail.dropBefore(endOffset);
+      topic.dropTailBefore(endOffset);
       written.resolve();
     };
     topic.appendFor({ resolve, reject: written.reject }, batch);
     const outcome = written.promise.then(() => {
-      if (tail.endOffset === endOffset && !topic.isPositionInIntake) this.#topics.delete(topic);
+      if (topic.tail.isEmpty && !topic.isPositionInIntake) this.#topics.delete(topic);
     }, (error) => {
       topic.isPositionInIntake ||= hasPosition;
       this.#topics.add(topic);
@@ -408,8 +416,7 @@ export class Intake {
     await this.#handedOver;
     for (const topic of this.#topics) {
       this.#send(topic);
-      const isEmpty = topic.tail.firstOffset === topic.tail.endOffset;
-      if (isEmpty) this.#topics.delete(topic);
+      if (topic.tail.isEmpty) this.#topics.delete(topic);
     }
     await this.#handedOver;
     // The files may have been synced, so the store must be too.
@@ -440,7 +447,14 @@ export class Intake {
   }
 
   async #syncStore(): Promise<void> {
-    await Promise.all(this.#options.store.list().map((log) => log.sync()));
+    const { failure } = this.#options.store;
+    if (failure !== null) throw failure;
+    await Promise.all([...this.#unsyncedLogs].map(async (log) => {
+      const { endPosition } = log;
+      await log.sync();
+      const isUnchanged = log.endPosition === endPosition && log.durablePosition === endPosition;
+      if (isUnchanged) this.#unsyncedLogs.delete(log);
+    }));
   }
 }
 

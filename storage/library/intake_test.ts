@@ -6,7 +6,9 @@ import { getU32 } from "../../world/mod.ts";
 import { LineLogger, RealClock, RealRandom } from "../../world/real/mod.ts";
 import { crc32cByTables, DiskFullError } from "../common/mod.ts";
 import { CHECKPOINT_NAMES } from "../layout/mod.ts";
+import { WalStore } from "../log_store.ts";
 import { verifyStore } from "../recovery/mod.ts";
+import type { LogState } from "../writing/mod.ts";
 import { INTAKE_LIMITS } from "./intake.ts";
 import { Walrus } from "./walrus.ts";
 
@@ -123,4 +125,25 @@ Deno.test("The intake reports a damaged file in the log and in verifyStore(), an
     await (await Walrus.openIn({ ...world, disk: drive.mount(), logger })).close();
     assert.deepEqual(lines.map((line) => /torn tail.*(intake-.)/.exec(line)?.[1]), expected, name);
   }
+});
+
+Deno.test("The intake syncs only the topics that have changed", async () => {
+  const { append, walrus } = await started();
+  await using _ = walrus;
+  await walrus.appendForTopic("idle", "entry");
+  await walrus.sync();
+  const { sync } = WalStore.prototype;
+  const synced: string[] = [];
+  WalStore.prototype.sync = function (log: LogState): Promise<void> {
+    synced.push(log.name);
+    return sync.call(this, log);
+  };
+  try {
+    await append();
+    await walrus.sync();
+    await walrus.sync();
+  } finally {
+    WalStore.prototype.sync = sync;
+  }
+  assert.deepEqual(synced, ["t/t"]);
 });

@@ -25,7 +25,7 @@ import {
   RecordReader,
 } from "../common/mod.ts";
 import { StoredEntry } from "./entry.ts";
-import { TopicTail } from "./topic_tail.ts";
+import { type ReadonlyTail, TopicTail } from "./topic_tail.ts";
 
 /** State and settings shared by all topics of a `Walrus`. */
 export interface TopicHost {
@@ -37,6 +37,7 @@ export interface TopicHost {
     maybePutPosition(topic: Topic, offset: number): boolean;
     handOver(topic: Topic): void;
     onBypassed(): void;
+    onLogChanged(log: Log): void;
   };
   readonly logger: Logger;
   /** Whether the store reserves space for read position updates. */
@@ -55,6 +56,10 @@ export interface TopicHost {
 const READ_AHEAD = { bytes: 256 * 1024, topicsMax: 256 };
 /** Storage overhead per entry, including the control record that advances the read position. */
 const ENTRY_OVERHEAD_BYTES = 16;
+
+/** Idle topics share these, to save memory. */
+const EMPTY_TAIL: ReadonlyTail = new TopicTail();
+const EMPTY_QUEUE: Promise<unknown> = Promise.resolve();
 
 /** Prefix of the topics' log names. It distinguishes them from the logs of a server node. */
 const PREFIX = "t/";
@@ -92,7 +97,7 @@ function payloadsOf(bytes: Uint8Array, countMax: number): Uint8Array[] {
 export class Topic {
   readonly log: Log;
   /** The acknowledged entries that the log has not written yet. */
-  readonly tail: TopicTail = new TopicTail();
+  tail: ReadonlyTail = EMPTY_TAIL;
   /** Number of entries in the intake's current round. */
   unwrittenCount = 0;
   /** Number of entries that `PendingAppends` holds. They follow {@link endOffset}. */
@@ -118,7 +123,7 @@ export class Topic {
    * Tail of the read queue. Reads are serialized, but wait concurrently for their updates to become
    * durable.
    */
-  #readQueue: Promise<unknown> = Promise.resolve();
+  #readQueue: Promise<unknown> = EMPTY_QUEUE;
   /** Bytes consumed since the last trim attempt. */
   #readBytes = 0;
   #trimming: Promise<void> | null = null;
@@ -170,7 +175,20 @@ export class Topic {
   /** Appends a batch. The waiter must call {@link onCommitted}. */
   appendFor(waiter: AppendWaiter, batch: RecordBatch): void {
     this.#undoRejected();
+    this.#host.intake.onLogChanged(this.log);
     this.log.appendFor(waiter, batch);
+  }
+
+  /** See {@link TopicTail.add}. */
+  addToTail(buffer: Uint8Array, range: Parameters<TopicTail["add"]>[1]): void {
+    if (this.tail === EMPTY_TAIL) this.tail = new TopicTail();
+    (this.tail as TopicTail).add(buffer, range);
+  }
+
+  /** Drops the entries before `offset` from the tail. The log must have written them. */
+  dropTailBefore(offset: number): void {
+    if (offset >= this.tail.endOffset) this.tail = EMPTY_TAIL;
+    else (this.tail as TopicTail).dropBefore(offset);
   }
 
   /** Adds a control record with the newest read position, including one that is in flight. */
@@ -403,6 +421,7 @@ export class Topic {
       "rejected updates of the read position are undone before the next append",
     );
     this.#pendingUpdates.push({ position: this.log.endPosition, offset, previousOffset });
+    intake.onLogChanged(this.log);
     try {
       await this.log.append(batchOf(new ByteWriter(8).u64(offset).view, "control"));
     } catch (error) {

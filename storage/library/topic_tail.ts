@@ -7,6 +7,9 @@
 import { assert, getU32 } from "../../world/mod.ts";
 import { RECORD_HEADER_BYTES, type RecordBatchBuilder } from "../common/mod.ts";
 
+/** A tail without the methods that change it. */
+export type ReadonlyTail = Readonly<Omit<TopicTail, "add" | "dropBefore">>;
+
 /** Locates acknowledged entries in the intake's memory, until the topic's log has written them. */
 export class TopicTail {
   /** One past the last entry. */
@@ -20,6 +23,10 @@ export class TopicTail {
   /** It equals {@link endOffset} if there is no entry. */
   get firstOffset(): number {
     return this.endOffset - this.#starts.length;
+  }
+
+  get isEmpty(): boolean {
+    return this.#starts.length === 0;
   }
 
   /** Adds the entries that are encoded in `buffer[start, end)`. */
@@ -64,7 +71,7 @@ export class TopicTail {
   }
 
   dropBefore(offset: number): void {
-    const count = Math.min(offset, this.endOffset) - this.firstOffset;
+    const count = offset - this.firstOffset;
     for (const list of [this.#buffers, this.#starts, this.#totals]) list.splice(0, count);
   }
 }

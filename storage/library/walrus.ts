@@ -774,6 +774,7 @@ export class Walrus implements AsyncDisposable {
     if (topic === undefined) {
       topic = new Topic(this.#store.create(logNameOf(name)), this.#host);
       this.#topics.set(name, topic);
+      this.#intake.onLogChanged(topic.log);
     }
     return topic;
   }
