@@ -25,10 +25,30 @@
  * were rejected, or that follow a gap. If new entries took the offsets before them, the next
  * recovery would append them.
  *
+ * ## States
+ *
+ * | state | meaning | next state |
+ * | ----- | ------- | ---------- |
+ * | `absent` | There are no files. | `paused` when it creates them, `blocked` when it recovers them |
+ * | `paused` | The files are being created or retired. Appends go to the store. | `ready` once created, `absent` once removed |
+ * | `ready` | One file takes rounds, and the other may be overwritten. | `recycling` when the file is full, `paused` on `retire` |
+ * | `recycling` | One file takes rounds. The store is writing the entries of the other. | `ready` when it has, `paused` on `retire` |
+ * | `blocked` | No append is accepted. | `absent` if `retire` succeeds, else `synced` |
+ * | `synced` | Like `blocked`, but the files survive a power loss. | `absent` if `retire` succeeds |
+ *
+ * A rejected batch or a failed write leads from `paused`, `ready` and `recycling` to `blocked`.
+ *
  * @module
  */
 
-import type { Clock, DiskFile, Logger, Random, Timer } from "../../world/mod.ts";
+import {
+  assert,
+  type Clock,
+  type DiskFile,
+  type Logger,
+  type Random,
+  type Timer,
+} from "../../world/mod.ts";
 import {
   type Crc32c,
   DiskFullError,
@@ -103,6 +123,21 @@ interface IntakeFile {
   writer: IntakeWriter;
 }
 
+/** See the table at the top of this file. */
+type State =
+  | { readonly name: "absent" | "paused" | "blocked" | "synced" }
+  | { readonly name: "ready"; readonly current: IntakeFile; readonly next: IntakeFile }
+  | { readonly name: "recycling"; readonly current: IntakeFile };
+
+const NEXT_STATES: Readonly<Record<State["name"], readonly State["name"][]>> = {
+  absent: ["paused", "blocked"],
+  paused: ["ready", "absent", "blocked"],
+  ready: ["recycling", "paused", "blocked"],
+  recycling: ["ready", "paused", "blocked"],
+  blocked: ["absent", "synced"],
+  synced: ["absent"],
+};
+
 /** An append of the current round, and its place in the current file. */
 interface Unwritten {
   readonly append: Append;
@@ -114,16 +149,10 @@ interface Unwritten {
 
 /** Owns the intake's files. `PendingAppends` and the topics of one `Walrus` call it. */
 export class Intake {
-  isBlocked = false;
-  /** Whether it is blocked, and its entries survive a power loss. */
-  isSynced = false;
   readonly #options: IntakeOptions;
-  /** The open files. `null` if none exists, and empty for those of an earlier process. */
-  #files: DiskFile[] | null = null;
-  /** `null` while it takes no records. */
-  #current: IntakeFile | null = null;
-  /** The other file, once it may be overwritten. */
-  #next: IntakeFile | null = null;
+  #state: State = { name: "absent" };
+  /** The open files. Those of an earlier process are opened only to sync them. */
+  readonly #files: DiskFile[] = [];
   #round: Unwritten[] = [];
   /** The topics with entries or a read position that the store has not written yet. */
   readonly #topics: Set<Topic> = new Set();
@@ -144,6 +173,16 @@ export class Intake {
     this.#commitsLeft = this.#commitsMin;
   }
 
+  /** Whether no append may be accepted. */
+  get isBlocked(): boolean {
+    return this.#state.name === "blocked" || this.isSynced;
+  }
+
+  /** Whether it is blocked, and its entries survive a power loss. */
+  get isSynced(): boolean {
+    return this.#state.name === "synced";
+  }
+
   /** Loads the files of an earlier process, and is then blocked. @throws {DiskError} */
   async recover(topicOf: (logName: string) => Topic): Promise<void> {
     const { crc, logger, store } = this.#options;
@@ -155,8 +194,7 @@ export class Intake {
         file,
       });
     }
-    this.#files = [];
-    this.isBlocked = true;
+    this.#become({ name: "blocked" });
     for (const [name, log] of found.logs) {
       const topic = topicOf(name);
       for (const { bytes, entryCount, firstOffset } of appendsFrom(log, topic.endOffset)) {
@@ -182,24 +220,24 @@ export class Intake {
 
   /** Returns whether a record of this size can be added now. It may switch to the other file. */
   makeRoom(lengthBytes: number): boolean {
-    const current = this.#current;
+    const state = this.#state;
     const { limits, store } = this.#options;
-    if (current === null || lengthBytes > limits.appendBytesMax || store.failure !== null) {
+    if (!("current" in state) || lengthBytes > limits.appendBytesMax || store.failure !== null) {
       return false;
     }
-    if (hasRoom(current, lengthBytes)) return true;
-    if (this.#next === null) return false;
+    if (hasRoom(state.current, lengthBytes)) return true;
+    if (state.name === "recycling") return false;
     this.#handOverAll();
-    if (this.#current === null) return false;
-    this.#use(this.#next);
-    this.#next = null;
-    void this.#change(() => this.#recycle(current));
-    return hasRoom(this.#current, lengthBytes);
+    if (this.isBlocked) return false;
+    this.#restart(state.next);
+    this.#become({ name: "recycling", current: state.next });
+    void this.#change(() => this.#recycle(state.current));
+    return hasRoom(state.next, lengthBytes);
   }
 
   /** Adds an append after {@link makeRoom}. ⛔ None of its topic may be in flight in the store. */
   add(append: Append, { bytes, entryCount }: RecordBatch): void {
-    const { writer } = this.#current!;
+    const { writer } = this.#current;
     const { topic } = append;
     const firstOffset = topic.endOffset;
     topic.unwrittenCount += entryCount;
@@ -217,7 +255,7 @@ export class Intake {
   /** Writes a read position, if it can. Returns whether the position survives a killed process. */
   maybePutPosition(topic: Topic, offset: number): boolean {
     if (!this.makeRoom(0)) return false;
-    this.#current!.writer.add(topic.log.name, offset, NO_BYTES);
+    this.#current.writer.add(topic.log.name, offset, NO_BYTES);
     if (!this.#write()) return false;
     topic.isPositionInIntake = true;
     this.#topics.add(topic);
@@ -254,7 +292,21 @@ export class Intake {
     this.#commitsMin = Infinity;
     await this.retire();
     this.#syncTimer?.cancel();
-    if (this.#files === null) await this.#change(() => store.setIntakeId(undefined));
+    if (this.#state.name === "absent") await this.#change(() => store.setIntakeId(undefined));
+  }
+
+  /** The file that takes the rounds. */
+  get #current(): IntakeFile {
+    assert("current" in this.#state, "a round is written only while the intake takes records");
+    return this.#state.current;
+  }
+
+  #become(state: State): void {
+    assert(
+      NEXT_STATES[this.#state.name].includes(state.name),
+      "the intake follows its transitions",
+    );
+    this.#state = state;
   }
 
   readonly #writeRound = (): void => {
@@ -264,7 +316,7 @@ export class Intake {
   /** Writes the round, and settles its appends. Returns whether it has succeeded. */
   #write(): boolean {
     const { clock, durability, onReturned, store } = this.#options;
-    const { file, writer } = this.#current!;
+    const { file, writer } = this.#current;
     const round = this.#round;
     this.#round = [];
     const at = writer.finishRound();
@@ -339,8 +391,7 @@ export class Intake {
     const isFull = error === null || error instanceof DiskFullError || isNoSpace(error);
     if (!isFull) this.#options.store.fail(error);
     this.#writeRound();
-    this.#current = null;
-    this.isBlocked = true;
+    if (!this.isBlocked) this.#become({ name: "blocked" });
   }
 
   #change(work: () => Promise<void>): Promise<void> {
@@ -351,12 +402,12 @@ export class Intake {
   }
 
   async #create(): Promise<void> {
-    if (this.#files !== null || this.#commitsMin === Infinity) return;
+    if (this.#state.name !== "absent" || this.#commitsMin === Infinity) return;
     const { crc, limits: { fileBytesMin }, random, store } = this.#options;
     this.#commitsMin = Math.max(this.#commitsMin, Math.min(2 * this.#commitsMin, COMMITS_MAX));
     const id = newIntakeId(random);
     const created: IntakeFile[] = [];
-    this.#files = [];
+    this.#become({ name: "paused" });
     try {
       for (const name of INTAKE_NAMES) {
         const file = await store.disk.open(name, { create: true });
@@ -372,15 +423,15 @@ export class Intake {
       await this.#remove();
       throw error;
     }
-    this.#use(created[0]!);
-    this.#next = created[1]!;
+    this.#restart(created[0]!);
+    this.#become({ name: "ready", current: created[0]!, next: created[1]! });
   }
 
   /** Makes a file the next one, once the store has written its entries. */
   async #recycle(used: IntakeFile): Promise<void> {
     const { crc, limits, store } = this.#options;
     await this.#handedOver;
-    if (this.#current === null) return;
+    if (this.#state.name !== "recycling") return;
     const { length } = used.writer.bytes;
     const sizeBytes = Math.min(4 * length, limits.fileBytesMax);
     const mayGrow = length < sizeBytes &&
@@ -391,7 +442,7 @@ export class Intake {
     } catch (error) {
       return this.#block(error);
     }
-    this.#next = used;
+    if (!this.isBlocked) this.#become({ name: "ready", current: this.#current, next: used });
   }
 
   async #allocate(file: DiskFile, sizeBytes: number): Promise<void> {
@@ -402,17 +453,15 @@ export class Intake {
     await disk.writeCached({ file, fileOffset: sizeBytes - 1, buffer, bufferOffset: 0, length: 1 });
   }
 
-  #use(next: IntakeFile): void {
-    next.writer.restart(this.#options.random.nextU32());
-    this.#current = next;
+  #restart({ writer }: IntakeFile): void {
+    writer.restart(this.#options.random.nextU32());
   }
 
   async #retire(): Promise<void> {
     const { disk, failure } = this.#options.store;
     this.#writeRound();
-    this.#current = null;
-    this.#next = null;
-    if (this.#files === null || failure !== null) return;
+    if ("current" in this.#state) this.#become({ name: "paused" });
+    if (this.#state.name === "absent" || failure !== null) return;
     await this.#handedOver;
     for (const topic of this.#topics) {
       this.#send(topic);
@@ -423,7 +472,7 @@ export class Intake {
     const isMoved = this.#topics.size === 0 &&
       await this.#syncStore().then(() => true, () => false);
     if (isMoved) return await this.#remove();
-    this.isBlocked = true;
+    this.#block(null);
     if (this.isSynced) return;
     if (this.#files.length === 0) {
       for (const name of INTAKE_NAMES) {
@@ -432,17 +481,15 @@ export class Intake {
       }
     }
     await disk.sync(this.#files);
-    this.isSynced = true;
+    this.#become({ name: "synced" });
   }
 
   async #remove(): Promise<void> {
     const { disk } = this.#options.store;
-    for (const file of this.#files!.splice(0)) await disk.closeFile(file);
+    for (const file of this.#files.splice(0)) await disk.closeFile(file);
     for (const name of INTAKE_NAMES) await disk.remove(name);
-    this.#files = null;
+    this.#become({ name: "absent" });
     this.#batch = new RecordBatchBuilder();
-    this.isBlocked = false;
-    this.isSynced = false;
     this.#commitsLeft = this.#commitsMin;
   }
 

@@ -40,8 +40,8 @@ export const PLANTED_INTAKE_BUGS: Readonly<Record<string, PlantedBug>> = {
   }),
   intakeReusedEarly: tested("a file is reused only after the store has written its entries", {
     file: INTAKE,
-    from: "await this.#handedOver;\n    if (this.#current === null) return;",
-    to: "if (this.#current === null) return;",
+    from: 'await this.#handedOver;\n    if (this.#state.name !== "recycling") return;',
+    to: 'if (this.#state.name !== "recycling") return;',
   }),
   blockedIntakeUnsynced: tested("sync() covers the entries of a blocked intake", {
     file: INTAKE,
