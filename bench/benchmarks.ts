@@ -49,6 +49,11 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     program: new URL("storage/main.ts", import.meta.url),
     hasDir: true,
   },
+  "library-topics": {
+    summary: "the library's rate, disk space and memory by number of topics",
+    program: new URL("storage/library_topics.ts", import.meta.url),
+    hasDir: true,
+  },
   heuristics: {
     summary: "what each heuristic of the write path gains",
     program: new URL("storage/heuristics.ts", import.meta.url),
