@@ -12,7 +12,7 @@
  * 3. Once the store has written those batches, the first file can be overwritten.
  *
  * For example, ten writers append 750 bytes each, to ten topics. Each round is one write of 7.7 KB.
- * After 540 rounds, the store writes 400 KB to each topic's extents, once.
+ * After 135 rounds, the store writes 100 KB to each topic's extents, once.
  *
  * Read positions take the same way. If the intake has no room, or an append is large, the append
  * goes to the store, after the topic's earlier entries.
@@ -85,7 +85,7 @@ export interface IntakeLimits {
 export const INTAKE_LIMITS: IntakeLimits = {
   appendBytesMax: 128 << 10,
   fileBytesMin: 64 << 10,
-  fileBytesMax: 4 << 20,
+  fileBytesMax: 1 << 20,
   commitsMin: 16,
 };
 
