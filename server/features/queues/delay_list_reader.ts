@@ -7,8 +7,9 @@
  * @module
  */
 
-import { Backoff, sleep } from "../../../world/mod.ts";
+import { Backoff, type Clock, type Random, sleep } from "../../../world/mod.ts";
 import {
+  type BackgroundJob,
   BoundedMap,
   type ListBounds,
   SerialTasks,
@@ -17,7 +18,8 @@ import {
 } from "../../common/mod.ts";
 import { isNotLeading } from "../../controller/mod.ts";
 import { PartReader } from "./delay_list_part.ts";
-import type { PartitionQueues } from "./partition_queues.ts";
+import type { LedPartition } from "./led_partition.ts";
+import type { OpenSegment } from "../../replication/mod.ts";
 import { DelayLists, LIST_BOUNDS, mergeLists } from "./delay_lists.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
@@ -65,11 +67,40 @@ export class DelayListCache {
   }
 }
 
+interface ListDeps {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly delayJob: BackgroundJob;
+  readonly lists: DelayListCache;
+  readonly onLost: (count: number) => void;
+}
+
+/** The partition whose log stores the delay lists. */
+export interface ListPartition<Deps = ListDeps> extends LedPartition<Deps> {
+  /** The log start offset. Unlike `readableRange()`, it never throws. */
+  readonly firstOffset: number;
+  /** The number of the oldest segment. */
+  readonly firstSegment: number;
+  /** Whether the next append includes new delay lists. */
+  readonly hasUnsavedLists: boolean;
+  /** Whether the disks have free space for delay lists. */
+  hasDiskSpace(): boolean;
+  /**
+   * Returns the open segment. No message may be delivered once it is closed, because a new leader
+   * may exist.
+   *
+   * @throws {NotLeaderError | SegmentClosedError}
+   */
+  requireLeader(): OpenSegment;
+  /** Restarts a queue at its oldest pending message, because one of its delay lists is missing. */
+  rewind(state: QueueState): void;
+}
+
 /** Manages the delay lists of one queue in one partition. Its `LeaderQueue` owns and calls it. */
 export class DelayListReader {
   /** The error that currently prevents reading the lists, or `null`. */
   problem: string | null = null;
-  readonly #partition: PartitionQueues;
+  readonly #partition: ListPartition;
   /** Identifies the queue in the status of the background job. */
   readonly #subject: string;
   readonly #state: QueueState;
@@ -86,7 +117,7 @@ export class DelayListReader {
    * capacity again.
    */
   constructor(
-    partition: PartitionQueues,
+    partition: ListPartition,
     options: { queue: string; state: QueueState; onChange: () => void },
   ) {
     this.#partition = partition;

@@ -15,10 +15,10 @@
  */
 
 import type { Clock, Timer } from "../../../world/mod.ts";
-import { RateLimit, READ_BYTES_MAX, withLimit } from "../../common/mod.ts";
-import { isNotLeading } from "../../controller/mod.ts";
-import type { PartitionQueues } from "./partition_queues.ts";
-import type { ReadSpan } from "./queue_reads.ts";
+import { type BackgroundJob, RateLimit, READ_BYTES_MAX, withLimit } from "../../common/mod.ts";
+import { isNotLeading, type Routes } from "../../controller/mod.ts";
+import type { LedPartition } from "./led_partition.ts";
+import type { QueueReads, ReadSpan } from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { Span } from "./queue_types.ts";
@@ -80,6 +80,14 @@ export class ScanLimiter {
   }
 }
 
+type ScannedPartition = LedPartition<{
+  readonly clock: Clock;
+  readonly reads: QueueReads;
+  readonly routes: Routes;
+  readonly scanJob: BackgroundJob;
+  readonly scans: ScanLimiter;
+}>;
+
 /** The queue that a {@link GapScanner} scans. */
 export interface ScannedQueue {
   readonly name: string;
@@ -91,7 +99,7 @@ export interface ScannedQueue {
 
 /** Owns the known gaps of one queue and partition. `LeaderQueue` calls it for message counts. */
 export class GapScanner {
-  readonly #partition: PartitionQueues;
+  readonly #partition: ScannedPartition;
   readonly #queue: ScannedQueue;
   /** All gaps from `#first` to the end of the last read, in order. */
   #gaps: Span[] = [];
@@ -103,7 +111,7 @@ export class GapScanner {
   #timer: Timer | null = null;
   #isClosed = false;
 
-  constructor(partition: PartitionQueues, queue: ScannedQueue) {
+  constructor(partition: ScannedPartition, queue: ScannedQueue) {
     this.#partition = partition;
     this.#queue = queue;
   }

@@ -15,7 +15,8 @@ import {
 import { requireFormat } from "../../metadata/mod.ts";
 import { deliverAfterIn } from "./control_headers.ts";
 import type { DelayListReader } from "./delay_list_reader.ts";
-import type { PartitionQueues } from "./partition_queues.ts";
+import type { LedPartition } from "./led_partition.ts";
+import type { QueueDeps } from "./queue_deps.ts";
 import type { PendingMessage } from "./queue_messages.ts";
 import { readMessage } from "./queue_reads.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
@@ -31,7 +32,7 @@ type JobState = Pick<PendingMessage, "attempts" | "state" | "worker">;
 /** One queue in one partition. */
 interface DecidingQueue {
   readonly id: number;
-  readonly partition: PartitionQueues;
+  readonly partition: LedPartition<Pick<QueueDeps, "metadata" | "routes">>;
   readonly state: QueueState;
   readonly lists: DelayListReader;
   readonly policy: QueueSettings;

@@ -31,8 +31,8 @@ import { isNotLeading } from "../../controller/mod.ts";
 import { copyDelayMs, sendDeadLetters } from "./dead_letters.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
 import { GapScanner } from "./gap_scanner.ts";
-import { DelayListReader } from "./delay_list_reader.ts";
-import type { PartitionQueues } from "./partition_queues.ts";
+import { DelayListReader, type ListPartition } from "./delay_list_reader.ts";
+import type { QueueDeps } from "./queue_deps.ts";
 import { pendingMessages } from "./pending_messages.ts";
 import {
   type AcquiredMessages,
@@ -100,6 +100,12 @@ const NO_QUOTA_OWNERS: ReadonlyMap<number, string> = new Map();
 /** A take request with a deadline on the monotonic clock. No message is acquired after it. */
 type TimedTakeRequest = AcquireRequest & { readonly deadlineMs: number };
 
+/** The partition of a {@link LeaderQueue}. */
+export interface QueueHost extends ListPartition<QueueDeps> {
+  /** The difference between local time and cluster time, in milliseconds. */
+  readonly skewMs: number;
+}
+
 /**
  * Owns the state, timers, delay lists and gap scanner of one queue in one partition. `LeaderQueues`
  * calls it. A call that throws `NotLeaderError` or `SegmentClosedError` had no effect.
@@ -113,7 +119,7 @@ export class LeaderQueue {
   readonly lists: DelayListReader;
   readonly gaps: GapScanner;
 
-  readonly #partition: PartitionQueues;
+  readonly #partition: QueueHost;
   readonly #info: QueueInfo;
   readonly #state: QueueState;
   readonly #gapAllowance: SpanAllowance;
@@ -145,7 +151,7 @@ export class LeaderQueue {
   /** The dead-letter topic whose recount must continue. */
   #uncounted: string | null = null;
 
-  constructor(partition: PartitionQueues, { info, state }: { info: QueueInfo; state: QueueState }) {
+  constructor(partition: QueueHost, { info, state }: { info: QueueInfo; state: QueueState }) {
     this.#partition = partition;
     this.#info = info;
     this.quotaOwner = info.owner;

@@ -27,7 +27,8 @@ import { isNotLeading } from "../../controller/mod.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
 import { ScanLimiter } from "./gap_scanner.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
-import { PartitionQueues, type QueueDeps } from "./partition_queues.ts";
+import { PartitionQueues } from "./partition_queues.ts";
+import type { QueueDeps } from "./queue_deps.ts";
 import type {
   AcquiredMessages,
   LocallyAcquired,

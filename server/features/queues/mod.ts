@@ -7,7 +7,8 @@
  *   `forwarded_takes.ts`, with the types in `queue_messages.ts`. `member_isolation.ts` isolates
  *   last attempts in share group members.
  * - Leader side: `leader_queues.ts` covers the node, `partition_queues.ts` one partition, and
- *   `leader_queue.ts` one queue in it. `queue_reads.ts` reads messages, and `gap_scanner.ts` finds
+ *   `leader_queue.ts` one queue in it. A queue sees its partition as `led_partition.ts`.
+ *   `queue_reads.ts` reads messages, and `gap_scanner.ts` finds
  *   offsets without messages.
  * - State machine: `queue_state.ts`, with `delivery.ts` (delivery sizes) and `ended_leases.ts`
  *   (late acknowledgements).

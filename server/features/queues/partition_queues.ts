@@ -13,9 +13,8 @@
  * @module
  */
 
-import { Backoff, type Logger, type Random, sleep } from "../../../world/mod.ts";
+import { Backoff, sleep } from "../../../world/mod.ts";
 import {
-  type BackgroundJob,
   NotLeaderError,
   OutcomeUnknownError,
   REQUEST_TIMEOUT_MS,
@@ -35,14 +34,9 @@ import {
 } from "../../metadata/mod.ts";
 import { isNotLeading } from "../../controller/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordLocation } from "../../replication/mod.ts";
-import type { DeadLetterDeps } from "./dead_letters.ts";
-import type { ScanLimiter } from "./gap_scanner.ts";
-import type { PendingMessageMemory } from "./pending_message_memory.ts";
-import type { DelayListCache } from "./delay_list_reader.ts";
-import { LeaderQueue } from "./leader_queue.ts";
-import type { QueueReads } from "./queue_reads.ts";
+import { LeaderQueue, type QueueHost } from "./leader_queue.ts";
+import type { QueueDeps } from "./queue_deps.ts";
 import { decodeQueues, decodeStartState } from "./queue_record.ts";
-import type { QueueSettings } from "./queue_settings.ts";
 import { startOffsetOf } from "./queue_start.ts";
 import { QueueState } from "./queue_state.ts";
 import type { CurrentTime, StoredList } from "./queue_types.ts";
@@ -63,37 +57,11 @@ const COMMIT_MS_MAX = 0.8 * REQUEST_TIMEOUT_MS;
  */
 const CLOCK_UNCERTAINTY_MS_MAX = 1000;
 
-/** Dependencies that all queues on a node share. */
-export interface QueueDeps extends DeadLetterDeps {
-  readonly random: Random;
-  readonly logger: Logger;
-  /**
-   * Returns the earlier and the later of local time and cluster time, in milliseconds since the
-   * Unix epoch.
-   */
-  readonly dates: () => { readonly earliestMs: number; readonly latestMs: number };
-  readonly deadLetterJob: BackgroundJob;
-  readonly delayJob: BackgroundJob;
-  readonly stateJob: BackgroundJob;
-  readonly scanJob: BackgroundJob;
-  readonly scans: ScanLimiter;
-  readonly lists: DelayListCache;
-  readonly pendingMessageMemory: PendingMessageMemory;
-  readonly reads: QueueReads;
-  readonly settingsOf: (queue: QueueInfo) => QueueSettings;
-  /** Reports messages that were deleted or became unreadable before they were acknowledged. */
-  readonly onLost: (count: number) => void;
-  /** Reports messages of a queue that failed and will be delivered again. */
-  readonly onRedelivery: (id: number, count: number) => void;
-  /** Reports that the queue may have messages available in the partition. */
-  readonly onWork: (id: number, partition: string) => void;
-}
-
 /**
  * Owns and persists the state of all queues in one partition. `LeaderQueues` creates it on first
  * use.
  */
-export class PartitionQueues {
+export class PartitionQueues implements QueueHost {
   readonly name: string;
   readonly index: number;
   readonly deps: QueueDeps;
@@ -196,7 +164,6 @@ export class PartitionQueues {
     };
   }
 
-  /** The difference between local time and cluster time, in milliseconds. */
   get skewMs(): number {
     const { earliestMs, latestMs } = this.deps.dates();
     return latestMs - earliestMs;
@@ -204,12 +171,6 @@ export class PartitionQueues {
 
   readonly #clockUncertaintyMs = (): number => Math.min(this.skewMs, CLOCK_UNCERTAINTY_MS_MAX);
 
-  /**
-   * Returns the open segment. No message may be delivered once it is closed, because a new leader
-   * may exist.
-   *
-   * @throws {NotLeaderError | SegmentClosedError}
-   */
   requireLeader(): OpenSegment {
     const led = this.deps.routes.segments.leaderSegment(this.name);
     if (this.#isClosed || led?.number !== this.#segment) throw this.#notLeaderError();
@@ -217,7 +178,6 @@ export class PartitionQueues {
     return led;
   }
 
-  /** Returns the range of readable offsets. @throws like {@link requireLeader}. */
   readableRange({ isUncommitted = false } = {}): { first: number; end: number } {
     const { highWatermark, readableEndOffset, lastStableOffset } = this.requireLeader();
     const first = logStartOffsetOf(this.deps.routes.partitionNow(this.name)!);
@@ -227,28 +187,23 @@ export class PartitionQueues {
     };
   }
 
-  /** The topic's current metadata. Use it only while this node is the leader. */
   get topic(): TopicInfo {
     return this.deps.routes.partitionNow(this.name)!.topic;
   }
 
-  /** The log start offset. Unlike {@link readableRange}, it never throws. */
   get firstOffset(): number {
     const partition = this.deps.routes.partitionNow(this.name);
     return partition === undefined ? 0 : logStartOffsetOf(partition);
   }
 
-  /** The number of the oldest segment. */
   get firstSegment(): number {
     return this.deps.routes.partitionNow(this.name)?.segments[0]?.number ?? 0;
   }
 
-  /** Whether the disks have free space for delay lists. */
   hasDiskSpace(): boolean {
     return this.deps.routes.segments.leaderSegment(this.name)?.queues.hasDiskSpace ?? true;
   }
 
-  /** Whether the next append includes new delay lists. */
   get hasUnsavedLists(): boolean {
     return this.#lists().some(({ unsaved }) => unsaved !== null);
   }
@@ -393,7 +348,6 @@ export class PartitionQueues {
     if (partition !== undefined && state.stored.lists.some(isMissing)) this.rewind(state);
   }
 
-  /** Restarts a queue at its oldest pending message, because one of its delay lists is missing. */
   rewind(state: QueueState): void {
     const partition = this.deps.routes.partitionNow(this.name);
     if (partition === undefined) return;
@@ -417,18 +371,11 @@ export class PartitionQueues {
     this.changed();
   }
 
-  /** Schedules a state record after an in-memory change. The write is retried until it commits. */
   changed(): void {
     this.#pendingWrite();
     if (!this.#isWriting) this.#writeAll();
   }
 
-  /**
-   * Like {@link changed}, but resolves when the record is committed.
-   *
-   * @throws {NotLeaderError} if the change was not persisted and never will be.
-   * @throws {OutcomeUnknownError}
-   */
   async commit(): Promise<void> {
     if (this.#isClosed) throw this.#notLeaderError();
     const { promise } = this.#pendingWrite();

@@ -5,7 +5,8 @@
  */
 
 import { READ_BYTES_MAX } from "../../common/mod.ts";
-import type { PartitionQueues } from "./partition_queues.ts";
+import type { LedPartition } from "./led_partition.ts";
+import type { QueueDeps } from "./queue_deps.ts";
 import type { PendingMessage } from "./queue_messages.ts";
 import { readMessage } from "./queue_reads.ts";
 import type { QueueState } from "./queue_state.ts";
@@ -28,7 +29,7 @@ const DECODER = new TextDecoder();
  * as available, so that the operator can release or reject them. Workers receive them as usual.
  */
 export async function pendingMessages(
-  partition: PartitionQueues,
+  partition: LedPartition<Pick<QueueDeps, "reads" | "routes">>,
   { isUncommitted, queue, state }: { queue: string; state: QueueState; isUncommitted: boolean },
 ): Promise<PendingMessage[]> {
   const { index, name, deps: { reads, routes } } = partition;

@@ -10,7 +10,7 @@ import type { QueueInfo } from "../../metadata/mod.ts";
 import type { ForwardedTakes } from "./forwarded_takes.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
 import type { MemberIsolation } from "./member_isolation.ts";
-import type { QueueDeps } from "./partition_queues.ts";
+import type { QueueDeps } from "./queue_deps.ts";
 import type { PendingDeadLetters } from "./pending_dead_letters.ts";
 import type {
   AcquiredMessages,

@@ -6,7 +6,8 @@
 
 import type { QueueInfo, SegmentInfo } from "../../metadata/mod.ts";
 import { routeOffsetAt, segmentsIn } from "../../controller/mod.ts";
-import type { PartitionQueues } from "./partition_queues.ts";
+import type { LedPartition } from "./led_partition.ts";
+import type { QueueDeps } from "./queue_deps.ts";
 
 /**
  * A queue with `share.auto.offset.reset=latest` starts at each partition's end. A leader that
@@ -20,7 +21,7 @@ export const PROMPT_START_MS = 1000;
 
 /** Returns the queue's start offset. @param info `fromMs` must be the value for this partition. */
 export async function startOffsetOf(
-  partition: PartitionQueues,
+  partition: LedPartition<Pick<QueueDeps, "dates" | "routes">>,
   { createdMs, fromMs }: Pick<QueueInfo, "createdMs" | "fromMs">,
 ): Promise<number> {
   const { name, deps: { dates, routes } } = partition;

@@ -16,12 +16,14 @@ import {
   allOf,
   appendRedrivenCopy,
   copyDelayMs,
+  type DeadLetterDeps,
   type DeadLetterSource,
   findDeadLetters,
   type Redrivable,
 } from "./dead_letters.ts";
 import { type DeadLetterReads, withDeadLetterMemory } from "./dead_letter_reads.ts";
-import type { PartitionQueues } from "./partition_queues.ts";
+import type { LedPartition } from "./led_partition.ts";
+import type { QueueDeps } from "./queue_deps.ts";
 import type {
   DeadLetterPosition,
   LocatedDeadLetters,
@@ -83,11 +85,15 @@ function blockedError(deadLetterOffset: number): RejectedError {
   );
 }
 
+type RedrivenPartition = LedPartition<
+  DeadLetterDeps & Pick<QueueDeps, "logger" | "onLost" | "random">
+>;
+
 /**
  * Executes one redrive request. `LeaderQueue` creates it, and commits the state record afterwards.
  */
 export class Redrive {
-  readonly #partition: PartitionQueues;
+  readonly #partition: RedrivenPartition;
   readonly #state: QueueState;
   readonly #source: DeadLetterSource;
   readonly #mayAppend: boolean;
@@ -97,7 +103,7 @@ export class Redrive {
    * @param options `mayAppend` means that the caller is authorized to write to the source topic.
    */
   constructor(
-    partition: PartitionQueues,
+    partition: RedrivenPartition,
     options: { source: DeadLetterSource; state: QueueState; mayAppend: boolean },
   ) {
     this.#partition = partition;
