@@ -7,6 +7,7 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { splitPartition } from "../../wire/mod.ts";
 import {
+  finishedText,
   heldJobsText,
   movesText,
   previewedOffsetsOf,
@@ -15,6 +16,7 @@ import {
   purgedCountOf,
   purgeText,
   queueLossText,
+  waitingTextsOf,
 } from "../../server/common/message_count.ts";
 import type {
   DeadLetterPage,
@@ -29,7 +31,7 @@ import type {
 } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { configOption, FailureError } from "../common/mod.ts";
-import { countText, isoTimeText } from "./cluster_view.ts";
+import { isoTimeText } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { jobCommands, queuePath } from "./job_commands.ts";
 import { listOf } from "./lists.ts";
@@ -107,19 +109,21 @@ function queuesTable(queues: readonly Queue[], columns?: number): string[] {
   const rows = queues.map((queue) => {
     const {
       deadLetters,
-      delayed,
       deadLettersPending,
       lostTotal,
       oldestTime,
       retriedTotal,
       acquired,
-      available,
     } = queue;
+    const { available, delayed } = waitingTextsOf(queue);
     const unavailableCount = queue.unavailablePartitions;
     return [
       queue.topic,
       queue.name,
-      ...[available, acquired, delayed, retriedTotal, deadLetters + deadLettersPending, lostTotal]
+      available,
+      grouped(acquired),
+      delayed,
+      ...[retriedTotal, deadLetters + deadLettersPending, lostTotal]
         .map(grouped),
       isoTimeText(oldestTime),
       unavailableCount > 0
@@ -144,7 +148,7 @@ function detailsTables(details: QueueDetails, columns?: number): string[] {
   return [
     ...queuesTable([details], columns),
     "",
-    `Finished (accepted or skipped): ${countText(details.finished ?? null)}`,
+    `Finished (accepted or skipped): ${finishedText(details.finished)}`,
     ...workers.length === 0
       ? []
       : ["", ...alignedTable(["worker", "in flight"], workers, { columns, right: ["in flight"] })],

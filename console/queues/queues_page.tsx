@@ -7,7 +7,12 @@
 import "./queues.css";
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
-import { identityOf, queueLossText } from "../../server/common/message_count.ts";
+import {
+  finishedText,
+  identityOf,
+  queueLossText,
+  waitingTextsOf,
+} from "../../server/common/message_count.ts";
 import {
   apiPath,
   type May,
@@ -121,16 +126,16 @@ export function QueuesPage(): JSX.Element {
 
 /** The message counts of a queue. */
 export const COUNT_COLUMNS: readonly Column<Queue>[] = [
-  ["Available", ({ available }) => count(available), "number"],
+  ["Available", (queue) => waitingTextsOf(queue).available, "number"],
   ["In flight", ({ acquired }) => count(acquired), "number"],
-  ["Delayed", ({ delayed }) => count(delayed), "number"],
+  ["Delayed", (queue) => waitingTextsOf(queue).delayed, "number"],
   ["Retried", ({ retriedTotal }) => count(retriedTotal), "number"],
   [
     "Dead letters",
     ({ deadLetters, deadLettersPending }) => count(deadLetters + deadLettersPending),
     "number",
   ],
-  ["Finished", ({ finished }) => count(finished), "number"],
+  ["Finished", ({ finished }) => finishedText(finished), "number"],
 ];
 
 function columnsOf(may: May, choose: (choice: Choice) => void): Column<Queue>[] {

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { counted } from "../../world/units.ts";
+import { counted, grouped } from "../../world/units.ts";
 import { printableText } from "../../world/printable.ts";
 
 /** A number of messages that may be inexact. */
@@ -33,17 +33,39 @@ export function messageCountText({ count, isUpperBound }: MessageCount, noun = "
   return `${isUpperBound && count > 0 ? "up to " : ""}${counted(count, noun)}`;
 }
 
-type QueueCounts = Record<"acquired" | "delayed" | "unavailablePartitions" | "available", number>;
+/** A node of 0.8.0 omits the bounds. */
+type QueueCounts =
+  & Record<"acquired" | "delayed" | "unavailablePartitions" | "available", number>
+  & { availableMin?: number; availableMax?: number };
+
+/** Formats a queue's available and delayed messages. An inexact count is a range: `5 to 900`. */
+export function waitingTextsOf(queue: QueueCounts): { available: string; delayed: string } {
+  const { available, availableMax = available, availableMin = available, delayed } = queue;
+  const rangeText = (min: number, max: number) =>
+    min === max ? grouped(min) : `${grouped(min)} to ${grouped(max)}`;
+  const all = available + delayed;
+  return {
+    available: rangeText(availableMin, availableMax),
+    delayed: rangeText(all - availableMax, all - availableMin),
+  };
+}
+
+/** Formats a queue's finished messages. That count includes offsets without a message. */
+export function finishedText(finished: number): string {
+  return finished === 0 ? "0" : `up to ${grouped(finished)}`;
+}
 
 /** Returns the number of messages that a purge of the queue discards. */
 export function purgedCountOf(queue: QueueCounts): MessageCount {
-  return { count: queue.unavailablePartitions > 0 ? null : queue.available + queue.delayed };
+  const { available, availableMin = available, delayed, unavailablePartitions } = queue;
+  const count = unavailablePartitions > 0 ? null : available + delayed;
+  return { count, isUpperBound: availableMin < available };
 }
 
 /** Says what the deletion of a queue loses. */
 export function queueLossText(queue: QueueCounts & { deadLetters: number }): string {
-  const { count } = purgedCountOf(queue);
-  const jobs = { count: count === null ? null : count + queue.acquired };
+  const { count, ...bound } = purgedCountOf(queue);
+  const jobs = { ...bound, count: count === null ? null : count + queue.acquired };
   return messageCountText(jobs, "unacknowledged message") +
     (queue.deadLetters > 0 ? ` and ${counted(queue.deadLetters, "dead letter")}` : "") +
     ", and all that arrive until then";

@@ -38,9 +38,6 @@ const BACK_REFERENCES: Readonly<Record<string, readonly string[]>> = {
   // The writer sends batches through its replica streams, which report each acknowledgement to the
   // writer.
   "server/replication/leader/segment_writer.ts": ["SegmentWriter"],
-  // It owns a partition's queues. The queues and their background jobs commit their changes through
-  // it.
-  "server/features/queues/partition_queues.ts": ["PartitionQueues"],
   // It creates each connection's access object, which calls back to look up users and tokens.
   "server/auth/access_control.ts": ["AccessControl", "AccessControlDeps"],
   // A simulated drive opens a disk for each process, which reads and writes the drive.

@@ -15,7 +15,12 @@
  * @module
  */
 
-import { type DelayLimits, DELIVER_AFTER, parseDeliverAfter } from "../../../wire/deliver_after.ts";
+import {
+  type DelayLimits,
+  DELIVER_AFTER,
+  deliverAfterIn,
+  parseDeliverAfter,
+} from "../../../wire/deliver_after.ts";
 
 export { DELIVER_AFTER, deliverAfterIn } from "../../../wire/deliver_after.ts";
 
@@ -28,6 +33,7 @@ export { DELIVER_AFTER, deliverAfterIn } from "../../../wire/deliver_after.ts";
  */
 export const TARGET_QUEUE_HEADER = "__dlq.queue";
 
+const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 /** A byte order mark is part of a queue's name. */
 const NAME_DECODER = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -42,9 +48,17 @@ export function isForOtherQueue([, , name, value]: Fields, queue: string): boole
     !!value && NAME_DECODER.decode(value) !== queue;
 }
 
+type Headers = readonly { readonly name: string; readonly value: Uint8Array | null }[];
+
+/** Like {@link deliverAfterIn}, for decoded headers. */
+export function deliverAfterOf(headers: Headers, limits: DelayLimits): number | string {
+  const fields = headers.flatMap(({ name, value }) => [ENCODER.encode(name), value]);
+  return deliverAfterIn([null, null, ...fields], limits);
+}
+
 /** Returns the error message for the first invalid header, or `null`. */
 export function problemWithHeaders(
-  headers: readonly { readonly name: string; readonly value: Uint8Array | null }[],
+  headers: Headers,
   limits: DelayLimits,
 ): string | null {
   for (const { name, value } of headers) {

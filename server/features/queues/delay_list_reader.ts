@@ -20,7 +20,7 @@ import { isNotLeading } from "../../controller/mod.ts";
 import { PartReader } from "./delay_list_part.ts";
 import type { LedPartition } from "./led_partition.ts";
 import type { OpenSegment } from "../../replication/mod.ts";
-import { DelayLists, LIST_BOUNDS, mergeLists } from "./delay_lists.ts";
+import { DelayLists, LIST_BOUNDS, type ListCounts, mergeLists } from "./delay_lists.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
 import { type ListedMessage, ListSearch } from "./delay_list_search.ts";
@@ -181,7 +181,7 @@ export class DelayListReader {
     return this.#lists.needsList(at) && this.#partition.hasDiskSpace();
   }
 
-  counts(at: CurrentTime): { due: number; delayed: number } {
+  counts(at: CurrentTime): ListCounts {
     return this.#lists.counts(at);
   }
 

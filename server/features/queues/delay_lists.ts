@@ -52,6 +52,14 @@ const REMOVED_MAX = 512;
 /** The default {@link ListBounds}. */
 export const LIST_BOUNDS: ListBounds = { runsDelayed: 256, partBytes: 16 * 1024, merged: 8 };
 
+/** The messages in a queue's lists. Those of one list are counted as `due` only when all are. */
+export interface ListCounts {
+  readonly due: number;
+  readonly delayed: number;
+  /** The part of `delayed` that is in lists whose first message is due. */
+  readonly maybeDue: number;
+}
+
 /** The watermark of a queue without lists. */
 export const NO_MARK: ListKey = { dateMs: 0, first: 0 };
 
@@ -258,14 +266,12 @@ export class DelayLists {
     return pending - left;
   }
 
-  /**
-   * Counts the messages in lists. A list's messages are counted as due only when all of them are
-   * due.
-   */
-  counts({ dateMs }: CurrentTime): { due: number; delayed: number } {
+  /** Counts the messages in lists. */
+  counts({ dateMs }: CurrentTime): ListCounts {
     const { lists } = this.#state.stored;
     const due = remainingIn(lists.filter(({ lastMs }) => lastMs <= dateMs));
-    return { due, delayed: remainingIn(lists) - due };
+    const mixed = lists.filter(({ head, lastMs }) => head.dateMs <= dateMs && dateMs < lastMs);
+    return { due, delayed: remainingIn(lists) - due, maybeDue: remainingIn(mixed) };
   }
 }
 

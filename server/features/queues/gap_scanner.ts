@@ -1,12 +1,16 @@
 /**
- * Finds the gaps ahead of a queue, so that `available` and `lostTotal` count messages instead of
- * offsets. A gap is a range of offsets with nothing to deliver: transaction markers, aborted
- * messages, messages removed by compaction, and messages redriven for another queue.
+ * Scans the log ahead of a queue, so that its counts are right without a worker. Only the log shows
+ * which offsets are delayed messages, and which are gaps. A gap is a range of offsets with nothing
+ * to deliver: transaction markers, aborted messages, messages removed by compaction, and messages
+ * redriven for another queue.
  *
- * Gaps can only be found in the log, so the scanner reads ahead. It runs when statistics are
- * requested. It also runs when a queue with a backlog is idle, so that the loss is counted exactly
- * if retention deletes that backlog. Unscanned offsets count as messages, so counts are never too
- * low.
+ * The scanner remembers both within a bounded *window*, which starts at the queue's read position.
+ * It also moves that position past the delayed messages, as a take request would. They then enter
+ * the queue's stored state, and the window moves on. So a million delayed messages are scanned
+ * once, and not again after a restart. Only a backlog of available messages stops the window.
+ *
+ * A scan runs when statistics are requested, and when an idle queue has unread messages. Unscanned
+ * offsets count as available messages, and the report says how many those are.
  *
  * ⛔ Unreadable messages are never treated as a gap, or the queue would skip them without counting
  * them as lost (rule Q22 in docs/internals/queues.md).
@@ -18,17 +22,22 @@ import type { Clock, Timer } from "../../../world/mod.ts";
 import { type BackgroundJob, RateLimit, READ_BYTES_MAX, withLimit } from "../../common/mod.ts";
 import { isNotLeading, type Routes } from "../../controller/mod.ts";
 import type { LedPartition } from "./led_partition.ts";
-import type { QueueReads, ReadSpan } from "./queue_reads.ts";
+import { HELD_DATE_MS, type QueueReads, type ReadSpan } from "./queue_reads.ts";
 import type { QueueSettings } from "./queue_settings.ts";
-import type { QueueState } from "./queue_state.ts";
-import type { Span } from "./queue_types.ts";
+import { type FoundMessages, type QueueState, WAITING_MAX } from "./queue_state.ts";
+import type { CurrentTime, Span } from "./queue_types.ts";
 import { type SpanAllowance, SPANS_MIN } from "./span_memory.ts";
 
 /**
- * The scan window ends at this many message bytes or this many gaps, or earlier if memory is low.
+ * The scan window ends at this many message bytes or this many spans, or earlier if memory is low.
  */
 const WINDOW_BYTES_MAX = 8 * READ_BYTES_MAX;
-const GAPS_MAX = 8192;
+const SPANS_MAX = 8192;
+/**
+ * Maximum number of available messages in a queue's runs up to which the scanner adds more, to
+ * reach a delayed message behind them. The rest of the capacity is for retries and redrives.
+ */
+const DUE_AHEAD_MAX = WAITING_MAX / 4;
 /**
  * Combined read rate of a node's scanners, in bytes per millisecond, and their burst size, in
  * bytes.
@@ -80,7 +89,8 @@ export class ScanLimiter {
   }
 }
 
-type ScannedPartition = LedPartition<{
+/** The partition that a {@link GapScanner} reads. */
+export type ScannedPartition = LedPartition<{
   readonly clock: Clock;
   readonly reads: QueueReads;
   readonly routes: Routes;
@@ -93,19 +103,41 @@ export interface ScannedQueue {
   readonly name: string;
   readonly state: QueueState;
   readonly settings: () => QueueSettings;
-  /** Limits the memory for the queue's gaps. */
+  /** Limits the memory for the window's spans. */
   readonly allowance: SpanAllowance;
+  /** Brings the state's read position and memory limit up to date, and returns the time. */
+  readonly update: () => CurrentTime;
+  /** Called after the scanner has added messages to the runs. */
+  readonly onPassed: (invalid: ReadSpan["invalid"], at: CurrentTime) => void;
 }
 
-/** Owns the known gaps of one queue and partition. `LeaderQueue` calls it for message counts. */
+/** A gap if `dateMs` is `null`, and otherwise messages that are delayed until then. */
+interface ScannedSpan extends Span {
+  readonly dateMs: number | null;
+  /** Why the `walrus-deliver-after` of the first message is invalid. */
+  readonly problem?: string | undefined;
+}
+
+/** The messages that a queue hasn't read yet. */
+export interface UnreadCounts {
+  readonly due: number;
+  readonly delayed: number;
+  /** The offsets behind the window. Each may be a due message, a delayed one, or a gap. */
+  readonly unscanned: number;
+  /** The offset of the first due message in the window, or `null`. */
+  readonly firstDue: number | null;
+  readonly scannedEnd: number;
+}
+
+/** Owns the scan window of one queue and partition. `LeaderQueue` calls it for message counts. */
 export class GapScanner {
   readonly #partition: ScannedPartition;
   readonly #queue: ScannedQueue;
-  /** All gaps from `#first` to the end of the last read, in order. */
-  #gaps: Span[] = [];
+  /** All gaps and delayed messages from `#first` to the end of the last read, in order. */
+  #spans: ScannedSpan[] = [];
   #first = 0;
   #reads: { end: number; sizeBytes: number }[] = [];
-  /** The inputs that the gaps depend on. The scan restarts if one of them changes. */
+  /** The inputs that the spans depend on. The scan restarts if one of them changes. */
   #scanInputs: { compaction?: object | undefined; isUncommitted?: boolean } = {};
   #scanning: Promise<boolean> | null = null;
   #timer: Timer | null = null;
@@ -129,10 +161,47 @@ export class GapScanner {
   messagesIn({ end, first }: Span): number {
     let count = Math.max(0, end - first);
     if (count === 0) return 0;
-    for (const gap of this.#gaps) {
+    for (const gap of this.#spans) {
+      if (gap.dateMs !== null) continue;
       count -= Math.max(0, Math.min(end, gap.end) - Math.max(first, gap.first));
     }
     return count;
+  }
+
+  /** Counts the messages from the queue's read position to `end`. */
+  countsBefore(end: number, at: CurrentTime): UnreadCounts {
+    const { state } = this.#queue;
+    const { next } = state.stored;
+    const isValid = this.#isValidFor(this.#queue.settings().isUncommitted);
+    const scannedEnd = Math.max(next, isValid ? Math.min(end, this.#scannedEnd) : 0);
+    const counts = { due: 0, delayed: 0 };
+    let firstDue: number | null = null;
+    for (const found of this.#messagesBefore(scannedEnd, at)) {
+      counts[found.dateMs === 0 ? "due" : "delayed"] += found.end - found.first;
+      if (found.dateMs === 0) firstDue ??= found.first;
+    }
+    const cancelled = state.cancelledBefore(end) - state.cancelledBefore(scannedEnd);
+    const unscanned = Math.max(0, end - scannedEnd - cancelled);
+    return { ...counts, unscanned, firstDue, scannedEnd };
+  }
+
+  /** Returns the unread messages before an offset of the window. Due ones have the time 0. */
+  #messagesBefore(end: number, at: CurrentTime): readonly FoundMessages[] {
+    const { state } = this.#queue;
+    const messages: FoundMessages[] = [];
+    let first = state.stored.next;
+    const addUpTo = (offset: number, dateMs: number | null) => {
+      const span = { first, end: Math.min(offset, end) };
+      if (span.end <= first) return;
+      if (dateMs !== null) messages.push({ ...span, dateMs: dateMs > at.dateMs ? dateMs : 0 });
+      first = span.end;
+    };
+    for (const span of this.#spans) {
+      addUpTo(span.first, 0);
+      addUpTo(span.end, span.dateMs);
+    }
+    addUpTo(end, 0);
+    return state.withDecisions(messages);
   }
 
   /**
@@ -151,8 +220,8 @@ export class GapScanner {
   }
 
   /**
-   * Scans the window and advances the queue past a leading gap. Returns whether it completed. Never
-   * rejects.
+   * Scans the window and advances the queue past gaps and delayed messages. Returns whether it
+   * completed. Never rejects.
    */
   scan({ isForReport }: { isForReport: boolean }): Promise<boolean> {
     const { name, deps: { scanJob } } = this.#partition;
@@ -171,6 +240,11 @@ export class GapScanner {
     const { isUncommitted } = this.#queue.settings();
     const { end } = partition.readableRange({ isUncommitted });
     while (true) {
+      // The state record moves the delayed messages to a delay list, which makes room for more.
+      if (this.#passDelayed(isUncommitted)) {
+        await partition.commit();
+        continue;
+      }
       const first = this.#advance(isUncommitted);
       if (first >= end || this.#isWindowFull) break;
       const isTail = end - first <= TAIL_OFFSETS_MAX;
@@ -184,22 +258,58 @@ export class GapScanner {
     return true;
   }
 
+  /** Adds messages to the runs, up to the last delayed one that fits. Returns false if none. */
+  #passDelayed(isUncommitted: boolean): boolean {
+    const { onPassed, state, update } = this.#queue;
+    if (!this.#spans.some(({ dateMs }) => dateMs !== null)) return false;
+    const at = update();
+    if (!this.#isValidFor(isUncommitted)) return false;
+    let { capacity } = state;
+    // Idle queues must leave the owner's memory to those that have workers.
+    const spareMemory = state.pendingMax - state.pendingCount - WAITING_MAX;
+    let dueCapacity = Math.min(DUE_AHEAD_MAX - state.counts(at).due, spareMemory);
+    const fitting: FoundMessages[] = [];
+    for (const found of this.#messagesBefore(this.#scannedEnd, at)) {
+      const count = Math.min(found.end - found.first, capacity);
+      if (count === 0 || (found.dateMs === 0 && count > dueCapacity)) break;
+      fitting.push({ ...found, end: found.first + count });
+      capacity -= count;
+      if (found.dateMs === 0) dueCapacity -= count;
+    }
+    const messages = fitting.slice(0, fitting.findLastIndex(({ dateMs }) => dateMs > 0) + 1);
+    if (messages.length === 0) return false;
+    const span = { first: state.stored.next, end: messages.at(-1)!.end };
+    state.pass({ ...span, messages });
+    const invalid = this.#spans.flatMap(({ first: offset, problem }) =>
+      problem !== undefined && offset >= span.first && offset < span.end ? { offset, problem } : []
+    );
+    onPassed(invalid, at);
+    return true;
+  }
+
+  /** Whether the window still describes the log from the queue's read position on. */
+  #isValidFor(isUncommitted: boolean): boolean {
+    const { name, deps: { routes } } = this.#partition;
+    return routes.partitionNow(name)!.compaction === this.#scanInputs.compaction &&
+      isUncommitted === this.#scanInputs.isUncommitted &&
+      this.#queue.state.stored.next >= this.#first;
+  }
+
   get #scannedEnd(): number {
     return this.#reads.at(-1)?.end ?? this.#first;
   }
 
   get #isWindowFull(): boolean {
     const bytes = this.#reads.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
-    return bytes >= WINDOW_BYTES_MAX || this.#gaps.length >= this.#updateGapLimit();
+    return bytes >= WINDOW_BYTES_MAX || this.#spans.length >= this.#updateSpanLimit();
   }
 
   /**
-   * Reports the number of gaps to the memory allowance. Returns the maximum number of gaps to
-   * track.
+   * Reports the number of spans to the memory allowance. Returns how many it may track.
    */
-  #updateGapLimit(): number {
-    const { length } = this.#gaps;
-    return Math.min(GAPS_MAX, Math.max(SPANS_MIN, length + this.#queue.allowance.hold(length)));
+  #updateSpanLimit(): number {
+    const { length } = this.#spans;
+    return Math.min(SPANS_MAX, Math.max(SPANS_MIN, length + this.#queue.allowance.hold(length)));
   }
 
   /** Moves the window to the queue's position. Returns the first unscanned offset. */
@@ -209,14 +319,12 @@ export class GapScanner {
     const { stored } = state;
     const { first } = partition.readableRange();
     const { compaction } = partition.deps.routes.partitionNow(partition.name)!;
-    const isSame = compaction === this.#scanInputs.compaction &&
-      isUncommitted === this.#scanInputs.isUncommitted;
-    if (!isSame || stored.next < this.#first) [this.#gaps, this.#reads] = [[], []];
+    if (!this.#isValidFor(isUncommitted)) [this.#spans, this.#reads] = [[], []];
     this.#scanInputs = { compaction, isUncommitted };
-    this.#gaps = this.#gaps.filter(({ end }) => end > stored.next);
-    this.#updateGapLimit();
-    const [gap] = this.#gaps;
-    if (gap !== undefined && gap.first <= stored.next) {
+    this.#spans = this.#spans.filter(({ end }) => end > stored.next);
+    this.#updateSpanLimit();
+    const [gap] = this.#spans;
+    if (gap?.dateMs === null && gap.first <= stored.next) {
       // Persist the skip, so that the next leader doesn't count these offsets as lost either.
       state.pass({ first: stored.next, end: gap.end, messages: [] });
       partition.changed();
@@ -244,22 +352,30 @@ export class GapScanner {
     return Math.max(read.bytes.length, read.sizeBytes);
   }
 
-  #add({ end, first, messages, sizeBytes, unreadable }: ReadSpan): void {
+  #add({ end, first, invalid, messages, sizeBytes, unreadable }: ReadSpan): void {
     // Q22: unreadable messages are not gaps. A take request counts them as lost; a gap would hide
     // the loss.
-    const found = [...messages, ...unreadable].sort((a, b) => a.first - b.first);
-    const gapsMax = this.#updateGapLimit();
+    const found: (Span & { dateMs?: number })[] = [...messages, ...unreadable]
+      .sort((a, b) => a.first - b.first).filter((span) => span.first < end);
+    found.push({ first: end, end });
+    const problems = new Map(invalid.map(({ offset, problem }) => [offset, problem]));
+    const spansMax = this.#updateSpanLimit();
     let after = first;
-    let scannedEnd = end;
-    for (const span of [...found, { first: end, end }]) {
-      if (span.first > end) break;
-      if (span.first > after) this.#addGap({ first: after, end: span.first });
-      after = Math.max(after, span.end);
-      if (this.#gaps.length < gapsMax) continue;
-      scannedEnd = Math.min(after, end);
-      break;
+    for (const { dateMs = 0, ...span } of found) {
+      if (this.#spans.length >= spansMax) break;
+      if (span.first > after) this.#addSpan({ first: after, end: span.first, dateMs: null });
+      after = Math.max(after, span.first);
+      if (dateMs === 0) after = Math.max(after, span.end);
+      // Each message with an invalid header has its own problem, and so its own span.
+      while (after < span.end && this.#spans.length < spansMax) {
+        const problem = problems.get(after);
+        const spanEnd = dateMs === HELD_DATE_MS ? after + 1 : span.end;
+        this.#addSpan({ first: after, end: spanEnd, dateMs, problem });
+        after = spanEnd;
+      }
     }
-    this.#updateGapLimit();
+    const scannedEnd = Math.min(after, end);
+    this.#updateSpanLimit();
     // Merge small reads to bound the length of the list.
     const last = this.#reads.at(-1);
     if (last === undefined || last.sizeBytes >= READ_BYTES_MAX) {
@@ -267,8 +383,9 @@ export class GapScanner {
     } else Object.assign(last, { end: scannedEnd, sizeBytes: last.sizeBytes + sizeBytes });
   }
 
-  #addGap(gap: Span): void {
-    const isAdjacent = this.#gaps.at(-1)?.end === gap.first;
-    this.#gaps.push(isAdjacent ? { first: this.#gaps.pop()!.first, end: gap.end } : gap);
+  #addSpan(span: ScannedSpan): void {
+    const last = this.#spans.at(-1);
+    const isContinued = last?.end === span.first && last.dateMs === span.dateMs && !span.problem;
+    this.#spans.push(isContinued ? { ...this.#spans.pop()!, end: span.end } : span);
   }
 }

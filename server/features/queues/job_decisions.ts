@@ -13,7 +13,7 @@ import {
   versionOf,
 } from "../../common/mod.ts";
 import { requireFormat } from "../../metadata/mod.ts";
-import { deliverAfterIn } from "./control_headers.ts";
+import { deliverAfterOf } from "./control_headers.ts";
 import type { DelayListReader } from "./delay_list_reader.ts";
 import type { LedPartition } from "./led_partition.ts";
 import type { QueueDeps } from "./queue_deps.ts";
@@ -133,8 +133,6 @@ async function dueTimeOf(
     },
   );
   if (message?.offset !== offset) return null;
-  const encoder = new TextEncoder();
-  const headers = message.headers.flatMap(({ name, value }) => [encoder.encode(name), value]);
-  const dueMs = deliverAfterIn([null, null, ...headers], partition.now());
+  const dueMs = deliverAfterOf(message.headers, partition.now());
   return typeof dueMs === "string" ? 0 : dueMs;
 }

@@ -29,6 +29,7 @@ import {
 } from "../../metadata/mod.ts";
 import { isNotLeading } from "../../controller/mod.ts";
 import { copyDelayMs, sendDeadLetters } from "./dead_letters.ts";
+import { deliverAfterOf } from "./control_headers.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
 import { GapScanner } from "./gap_scanner.ts";
 import { DelayListReader, type ListPartition } from "./delay_list_reader.ts";
@@ -141,7 +142,7 @@ export class LeaderQueue {
   #deadLetterQuotaOwners: ReadonlyMap<number, string> = NO_QUOTA_OWNERS;
   /** The error that currently prevents writing dead letters, or `null`. */
   #problem: string | null = null;
-  #oldest = { offset: -1, timestampMs: -1 };
+  #oldest = { offset: -1, timestampMs: -1, dueMs: 0 };
   /** The time and the error message of the last invalid `walrus-deliver-after`. */
   #invalid = { atMs: -Infinity, problem: "" };
   /** Number of messages that are currently charged to `PendingMessageMemory`. */
@@ -166,7 +167,14 @@ export class LeaderQueue {
     const { endedLeases, gaps } = partition.deps.pendingMessageMemory;
     const allowance = new SpanAllowance(gaps, info.owner);
     this.#gapAllowance = allowance;
-    this.gaps = new GapScanner(partition, { name: info.name, state, settings, allowance });
+    this.gaps = new GapScanner(partition, {
+      name: info.name,
+      state,
+      settings,
+      allowance,
+      update: () => this.#update().at,
+      onPassed: (invalid, at) => this.#handleInvalid(invalid, at),
+    });
     this.#leaseAllowance = new SpanAllowance(endedLeases, info.owner);
     state.limitEndedLeases(this.#leaseAllowance);
     this.gaps.schedule();
@@ -277,7 +285,7 @@ export class LeaderQueue {
       }
       // Persist the loss. Otherwise the next leader would count it again.
       if (read.unreadable.length > 0) partition.changed();
-      if (read.invalid.length > 0) this.#handleInvalid(read, at);
+      if (read.invalid.length > 0) this.#handleInvalid(read.invalid, at);
       if (state.stored.next > from) this.gaps.schedule();
       if (spans.length > 0) this.#expiresMs = Math.min(this.#expiresMs, untilMs);
       let ms = Math.min(this.#expiresMs - at.nowMs, this.lists.advance(at));
@@ -311,7 +319,7 @@ export class LeaderQueue {
    * dead-letter topic, dead-lettering would drop them, so they are held until an operator releases
    * or rejects them.
    */
-  #handleInvalid({ invalid }: ReadSpan, at: CurrentTime): void {
+  #handleInvalid(invalid: ReadSpan["invalid"], at: CurrentTime): void {
     const state = this.#state;
     const policy = this.#settings;
     for (const { offset, problem } of invalid) {
@@ -735,16 +743,20 @@ export class LeaderQueue {
       if (lease === null || (workers.size >= WORKERS_MAX && !workers.has(lease.worker))) continue;
       workers.set(lease.worker, (workers.get(lease.worker) ?? 0) + end - first);
     }
-    const oldest = runs.find((run) => isDue(run, at))?.first ?? next;
+    const unread = this.gaps.countsBefore(end, at);
+    const knownOldest = runs.find((run) => isDue(run, at))?.first ?? unread.firstDue;
+    const oldest = knownOldest ?? unread.scannedEnd;
+    const availableMin = due + inLists.due + unread.due;
     const pending = due + delayed + acquired + archiving + inLists.due + inLists.delayed;
-    const unread = this.gaps.messagesIn({ first: next, end }) - state.cancelledBefore(end);
     return {
       id: this.#info.id,
       partition: partition.index,
       start: state.start,
       end,
-      available: due + inLists.due + Math.max(0, unread),
-      delayed: delayed + inLists.delayed,
+      available: availableMin + unread.unscanned,
+      availableMin,
+      availableMax: availableMin + unread.unscanned + inLists.maybeDue,
+      delayed: delayed + inLists.delayed + unread.delayed,
       acquired,
       deadLettersPending: archiving,
       finished: Math.max(0, next - pending - pendingCountOf(deadLetterRanges) - lost),
@@ -758,7 +770,7 @@ export class LeaderQueue {
       ...this.#faults(at, end),
       workers: [...workers].map(([worker, acquired]) => ({ worker, acquired })),
       oldestMs: oldest < end && (mayRead || this.#oldest.offset === oldest)
-        ? await this.#timestampOf(oldest)
+        ? await this.#timestampOf(oldest, { at, isDue: knownOldest !== null })
         : null,
     };
   }
@@ -811,13 +823,22 @@ export class LeaderQueue {
       `so delayed messages may be late: synchronize the nodes' clocks`;
   }
 
-  async #timestampOf(offset: number): Promise<number | null> {
+  /** Returns a due message's timestamp. Unless `isDue` is set, its header must show that it is. */
+  async #timestampOf(
+    offset: number,
+    { at, isDue }: { at: CurrentTime; isDue: boolean },
+  ): Promise<number | null> {
     if (this.#oldest.offset !== offset) {
       const { name, deps: { routes } } = this.#partition;
-      const message = await readMessage(routes, name, offset).catch(() => null);
+      const isUncommitted = isDue || this.#settings.isUncommitted;
+      const message = await readMessage(routes, name, offset, { isUncommitted }).catch(() => null);
       if (message === null) return null;
-      this.#oldest = { offset, timestampMs: message?.timestampMs ?? -1 };
+      const time = deliverAfterOf(message?.headers ?? [], at);
+      const dueMs = typeof time === "string" ? HELD_DATE_MS : time;
+      this.#oldest = { offset, timestampMs: message?.timestampMs ?? -1, dueMs };
     }
-    return this.#oldest.timestampMs < 0 ? null : this.#oldest.timestampMs;
+    const { dueMs, timestampMs } = this.#oldest;
+    if (!isDue && (dueMs > at.dateMs || this.#state.isCancelledAhead(offset))) return null;
+    return timestampMs < 0 ? null : timestampMs;
   }
 }

@@ -115,6 +115,12 @@ export interface QueueTarget {
 export interface QueueNumbers {
   /** Number of messages that are available for delivery. */
   readonly available: number;
+  /**
+   * The bounds of the true `available`. If they differ, `available` and `delayed` are estimates.
+   * Read them with `availableRangeOf()`, because a leader of 0.8.0 omits them.
+   */
+  readonly availableMin?: number;
+  readonly availableMax?: number;
   readonly acquired: number;
   readonly delayed: number;
   /** Number of messages that have failed permanently, and whose dead letters aren't written yet. */

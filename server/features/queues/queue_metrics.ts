@@ -19,7 +19,7 @@ import {
 import type { LeaderQueues } from "./leader_queues.ts";
 import { DELAYED_MAX } from "./delay_lists.ts";
 import { BLOCKED_REASONS } from "./queue_messages.ts";
-import { type QueueReport, queueReport } from "./queue_reports.ts";
+import { availableRangeOf, type QueueReport, queueReport } from "./queue_reports.ts";
 
 /**
  * Cache lifetime of the statistics, and maximum time that a caller waits for a refresh, in
@@ -41,6 +41,8 @@ export interface QueueRow extends
   > {
   /** The largest number of delayed messages in any one partition. */
   delayedMax: number;
+  /** Number of messages that may or may not be available. A node of 0.8.0 omits it. */
+  uncertain?: number;
   /** Number of workers that hold leases, up to 100. */
   workers: number;
   deadLetters: number;
@@ -75,8 +77,12 @@ export class QueueMeter {
       { rows: () => this.now(), labels: ["queue", "topic"] },
       {
         walrus_queue_available_messages: gauge(
-          "Messages ready for delivery.",
+          "Messages ready for delivery. An estimate while `walrus_queue_uncertain_messages` is above 0.",
           (row) => row.available,
+        ),
+        walrus_queue_uncertain_messages: gauge(
+          "Messages counted as available or delayed whose state the leader has not determined.",
+          (row) => row.uncertain ?? 0,
         ),
         walrus_queue_in_flight_messages: gauge(
           "Messages leased to workers.",
@@ -148,10 +154,12 @@ export class QueueMeter {
     const rows = [...all].map(([id, reports]): QueueRow => {
       const report = queueReport(byId.get(id)!, { reports, count: 0 });
       const { oldestMs } = report;
+      const { availableMax, availableMin } = availableRangeOf(report);
       return {
         queue: report.queue,
         topic: report.topic,
         available: report.available,
+        uncertain: availableMax - availableMin,
         acquired: report.acquired,
         delayed: report.delayed,
         delayedMax: reports.reduce((most, { delayed }) => Math.max(most, delayed), 0),

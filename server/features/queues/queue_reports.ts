@@ -25,6 +25,13 @@ export interface QueueReport extends QueueNumbers {
   readonly unavailable: number;
 }
 
+/** Returns the bounds of the number of available messages. */
+export function availableRangeOf(
+  { available, availableMax, availableMin = 0, delayed }: QueueNumbers,
+): { availableMin: number; availableMax: number } {
+  return { availableMin, availableMax: availableMax ?? available + delayed };
+}
+
 /** Sums the partition reports of a queue. `count` is the expected number of partitions. */
 export function queueReport(
   { id, isShareGroup, name, topic }: QueueInfo,
@@ -48,6 +55,8 @@ export function queueReport(
     partitions,
     unavailable: Math.max(0, count - partitions.length),
     available: sum(({ available }) => available),
+    availableMin: sum((report) => availableRangeOf(report).availableMin),
+    availableMax: sum((report) => availableRangeOf(report).availableMax),
     acquired: sum(({ acquired }) => acquired),
     delayed: sum(({ delayed }) => delayed),
     deadLettersPending: sum(({ deadLettersPending }) => deadLettersPending),

@@ -295,7 +295,7 @@ export class QueueState {
     wanted: { count: number; lease: Lease; delivered?: number; isBusy?: boolean | undefined },
     { at, policy }: { at: CurrentTime; policy: QueuePolicy },
   ): AcquiredSpan[] {
-    const messages = this.#withDecisions(read.messages);
+    const messages = this.withDecisions(read.messages);
     let left = Math.min(wanted.count, policy.acquiredMax - this.#acquired);
     const acquired: AcquiredSpan[] = [];
     let { delivered = 0 } = wanted;
@@ -484,7 +484,7 @@ export class QueueState {
   }
 
   /** Removes the cancelled messages, and the delay of the released ones. */
-  #withDecisions(messages: readonly FoundMessages[]): readonly FoundMessages[] {
+  withDecisions(messages: readonly FoundMessages[]): readonly FoundMessages[] {
     const { ahead } = this;
     if (ahead.length === 0) return messages;
     const result: FoundMessages[] = [];
@@ -536,7 +536,7 @@ export class QueueState {
     const { stored } = this;
     const count = read.messages.reduce((sum, { end, first }) => sum + end - first, 0);
     if (read.first !== stored.next || count > this.capacity) return;
-    for (const found of this.#withDecisions(read.messages)) this.admit({ ...NO_RUN, ...found });
+    for (const found of this.withDecisions(read.messages)) this.admit({ ...NO_RUN, ...found });
     stored.next = read.end;
   }
 

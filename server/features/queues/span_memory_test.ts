@@ -2,8 +2,7 @@ import assert from "node:assert/strict";
 import { fake } from "../../../tests/helpers/fake.ts";
 import { SimClock } from "../../../tests/sim/world/mod.ts";
 import { EndedLeases } from "./ended_leases.ts";
-import { GapScanner, ScanLimiter } from "./gap_scanner.ts";
-import type { PartitionQueues } from "./partition_queues.ts";
+import { GapScanner, ScanLimiter, type ScannedPartition } from "./gap_scanner.ts";
 import type { QueueSettings } from "./queue_settings.ts";
 import { QueueState } from "./queue_state.ts";
 import { SpanAllowance, SPANS_MIN } from "./span_memory.ts";
@@ -35,14 +34,14 @@ Deno.test("EndedLeases of many queues stay within their owner's share, and keep 
 });
 
 /** A partition in which every second offset has a message. */
-function partitionWithGaps(clock: SimClock, end: number): PartitionQueues {
+function partitionWithGaps(clock: SimClock, end: number): ScannedPartition {
   const read = (_reader: unknown, _name: string, { first }: { first: number }) => {
     const messages = Array.from({ length: end / 2 }, (_, i) => ({ first: 2 * i, end: 2 * i + 1 }))
       .filter((message) => message.first >= first);
     const bytes = new Uint8Array();
-    return { first, end, messages, unreadable: [], bytes, sizeBytes: 1, release() {} };
+    return { first, end, messages, invalid: [], unreadable: [], bytes, sizeBytes: 1, release() {} };
   };
-  return fake<PartitionQueues>({
+  return fake<ScannedPartition>({
     name: "t",
     now: () => ({ dateMs: 0 }),
     readableRange: () => ({ first: 0, end }),
@@ -67,6 +66,8 @@ Deno.test("GapScanners of many queues stay within their owner's share, and never
       state: QueueState.at(0),
       settings: () => ({ isUncommitted: false }) as QueueSettings,
       allowance: new SpanAllowance(memory, "greedy"),
+      update: () => assert.fail("no message is delayed"),
+      onPassed() {},
     });
     assert.ok(await clock.settle(scanner.scan({ isForReport: true })));
     counts.push(scanner.messagesIn({ first: 0, end }));

@@ -103,3 +103,57 @@ Deno.test("The available count excludes messages that compaction has removed", a
   assert.deepEqual([(await report()).available, (await take("a")).length], [10, 10]);
   finish();
 });
+
+const DAY_MS = 86_400_000;
+
+async function countsOf({ report, wait }: Cluster) {
+  await wait(200); // a partition doesn't report while its segment rolls
+  const { available, availableMax, availableMin, delayed, oldestMs } = await report();
+  return {
+    available: [availableMin, available, availableMax],
+    delayed,
+    hasOldest: oldestMs !== null,
+  };
+}
+
+Deno.test("Delayed jobs count as delayed without a worker, also after a failover", async () => {
+  const cluster = await withQueue("no worker");
+  const { delay, finish, leader, put, take, wait } = cluster;
+  for (let batch = 0; batch < 3; batch++) {
+    await delay(...Array.from({ length: 3000 }, (_, at) => DAY_MS + at));
+  }
+  await wait(5000);
+  const allDelayed = { available: [0, 0, 0], delayed: 9000, hasOldest: false };
+  assert.deepEqual(await countsOf(cluster), allDelayed);
+  leader().kill();
+  await wait(5000);
+  assert.deepEqual(await countsOf(cluster), allDelayed);
+  await put(2);
+  await delay(DAY_MS, 0);
+  const mixed = { available: [3, 3, 3], delayed: 9001, hasOldest: true };
+  assert.deepEqual(await countsOf(cluster), mixed);
+  assert.deepEqual((await take("a")).sort(), [9000, 9001, 9003]);
+  finish();
+});
+
+Deno.test("Delayed jobs behind a backlog are counted within the scan window, and bounded beyond it", async () => {
+  const cluster = await withQueue("behind a backlog");
+  const { delay, finish } = cluster;
+  await delay(...Array<number>(5000).fill(0), DAY_MS, DAY_MS);
+  const exact = { available: [5000, 5000, 5000], delayed: 2, hasOldest: true };
+  assert.deepEqual(await countsOf(cluster), exact);
+  await delay(...Array.from({ length: 9000 }, (_, at) => 2 * DAY_MS + at));
+  const { available: [min, estimate, max], delayed } = await countsOf(cluster);
+  assert.deepEqual([min, estimate! + delayed], [5000, 14_002]);
+  assert.ok(max! > 5000);
+  finish();
+});
+
+Deno.test("The bounds include the delayed jobs that have become due while no worker runs", async () => {
+  const cluster = await withQueue("overdue");
+  await cluster.delay(...Array.from({ length: 200 }, (_, at) => at < 100 ? 5000 + at : DAY_MS));
+  await cluster.wait(6000);
+  const { available: [min, , max], hasOldest } = await countsOf(cluster);
+  assert.ok(min! > 0 && min! <= 100 && max! >= 100 && hasOldest, `${min} to ${max}`);
+  cluster.finish();
+});

@@ -44,7 +44,8 @@ async function changeLeader(cluster: Cluster, how: "kill" | "stop"): Promise<voi
   await wait(2500);
   const other = { queue: "other", topic: "t" };
   await call(({ queues }) => queues.create(other, { isShareGroup: false }));
-  await call(({ queues }) => queues.reset({ ...other, partition: 0 }, 0));
+  // It skips the delayed messages. Otherwise it would write a delay list of its own.
+  await call(({ queues }) => queues.reset({ ...other, partition: 0 }, 4));
 }
 
 Deno.test("A segment without messages is retained only while one of its delay lists is in use", async () => {

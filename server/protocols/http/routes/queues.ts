@@ -14,6 +14,7 @@ import { parseSettings } from "../../../common/mod.ts";
 import { MessageReader } from "../../../records/mod.ts";
 import {
   type Acknowledgement,
+  availableRangeOf,
   DELAY_MS_MAX,
   GROUP_SETTINGS,
   LEASE_MS_MAX,
@@ -92,11 +93,17 @@ export type JobResults = z.infer<typeof JobResults>;
 
 const numbers = {
   available: count.describe("Messages available for delivery"),
+  availableMin: count.describe("Lower bound of the available messages"),
+  availableMax: count.describe(
+    "Upper bound. If it exceeds `availableMin`, `available` and `delayed` are estimates",
+  ),
   acquired: count.describe("Messages acquired by workers"),
-  delayed: count.describe("Delayed messages, in the range that the queue has scanned"),
+  delayed: count.describe("Messages that are not due yet"),
   deadLettersPending: count.describe("Failed messages whose dead letters are not written yet"),
   deadLetters: count.describe("Dead letters that have not been redriven"),
-  finished: count.describe("Messages that were accepted or skipped. Transaction markers count too"),
+  finished: count.describe(
+    "Upper bound of the messages that were accepted or skipped: transaction markers count too",
+  ),
   retriedTotal: count.describe("Total number of failed delivery attempts that were retried"),
   deadTotal: count.describe("Total number of messages that failed permanently"),
   lostTotal: count.describe(
@@ -515,6 +522,7 @@ async function acknowledge(
 function numbersOf(report: QueueNumbers): Pick<Queue, keyof typeof numbers> {
   return {
     available: report.available,
+    ...availableRangeOf(report),
     acquired: report.acquired,
     delayed: report.delayed,
     deadLettersPending: report.deadLettersPending,
