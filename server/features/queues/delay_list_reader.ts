@@ -17,12 +17,12 @@ import {
   wireMessage,
 } from "../../common/mod.ts";
 import { isNotLeading } from "../../controller/mod.ts";
-import { PartReader } from "./delay_list_part.ts";
+import { compareKeys, PartReader } from "./delay_list_part.ts";
 import type { LedPartition } from "./led_partition.ts";
 import type { OpenSegment } from "../../replication/mod.ts";
 import { DelayLists, LIST_BOUNDS, type ListCounts, mergeLists } from "./delay_lists.ts";
-import type { QueueState } from "./queue_state.ts";
-import type { CurrentTime, ListKey, StoredList } from "./queue_types.ts";
+import { type QueueState, WAITING_MAX } from "./queue_state.ts";
+import type { CurrentTime, ListKey, Run, StoredList } from "./queue_types.ts";
 import { type ListedMessage, ListSearch } from "./delay_list_search.ts";
 
 /**
@@ -139,7 +139,50 @@ export class DelayListReader {
 
   /** Takes a message out of the lists in which a search has found it. */
   remove(found: readonly ListedMessage[], offset: number): void {
-    for (const list of new Set(found.map(({ list }) => list))) this.#lists.remove(list, offset);
+    for (const list of new Set(found.map(({ list }) => list))) this.#lists.remove(list, [offset]);
+  }
+
+  /**
+   * Moves up to {@link WAITING_MAX} messages from a list into the runs: those before the offset
+   * `end` that are not due. Returns false if the list has none.
+   *
+   * @param options `onAdmitted` is called before a state record can move them to a list again.
+   */
+  admitDelayed(
+    list: StoredList,
+    { end, onAdmitted }: { end: number; onAdmitted: () => void },
+  ): Promise<boolean> {
+    const partition = this.#partition;
+    const { stored } = this.#state;
+    // Wait for the merge that drops the offsets of the previous call from their list.
+    return partition.deps.lists.merges.run(async () => {
+      if (!stored.lists.includes(list)) return false;
+      const found = new Map<number, Run>();
+      const removed = new Set(list.removed);
+      const { dateMs: nowMs } = partition.now();
+      for (let { part } = list; part < list.parts && found.size < WAITING_MAX; part++) {
+        await partition.deps.clock.scheduler.next("background");
+        const reader = await this.#read(list, part);
+        while (reader?.next()) {
+          const { attempts, dateMs } = reader;
+          if (dateMs <= Math.max(nowMs, stored.mark.dateMs)) continue;
+          const foundEnd = Math.min(reader.end, end);
+          for (let { first } = reader; first < foundEnd && found.size < WAITING_MAX; first++) {
+            const run = { first, end: first + 1, attempts, dateMs, lease: null, cause: null };
+            if (!removed.has(first)) found.set(first, run);
+          }
+        }
+      }
+      // During the reads, messages may have become due, or an operator may have removed them.
+      const removedSince = new Set(list.removed);
+      const runs = [...found.values()]
+        .filter((run) => !removedSince.has(run.first) && compareKeys(run, stored.mark) >= 0);
+      if (runs.length === 0 || !stored.lists.includes(list)) return found.size > 0;
+      this.#lists.remove(list, runs.map(({ first }) => first));
+      for (const run of runs) this.#state.admit(run);
+      onAdmitted();
+      return true;
+    });
   }
 
   /** Whether a list may have a message before this offset. */

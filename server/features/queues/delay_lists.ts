@@ -195,10 +195,11 @@ export class DelayLists {
     return end - first;
   }
 
-  /** Takes a pending message out of a list. */
-  remove(list: StoredList, offset: number): void {
-    list.removed = [...list.removed, offset].sort((a, b) => a - b);
-    if (--list.left === 0) this.drop(list);
+  /** Takes pending messages out of a list. */
+  remove(list: StoredList, offsets: readonly number[]): void {
+    list.removed = [...list.removed, ...offsets].sort((a, b) => a - b);
+    list.left -= offsets.length;
+    if (list.left === 0) this.drop(list);
   }
 
   /** Drops the lists that have only messages before `end`, and returns the number of those. */

@@ -124,8 +124,9 @@ export interface UnreadCounts {
   readonly delayed: number;
   /** The offsets behind the window. Each may be a due message, a delayed one, or a gap. */
   readonly unscanned: number;
-  /** The offset of the first due message in the window, or `null`. */
+  /** The offsets of the first due and the first delayed message in the window, or `null`. */
   readonly firstDue: number | null;
+  readonly firstDelayed: number | null;
   readonly scannedEnd: number;
 }
 
@@ -176,13 +177,15 @@ export class GapScanner {
     const scannedEnd = Math.max(next, isValid ? Math.min(end, this.#scannedEnd) : 0);
     const counts = { due: 0, delayed: 0 };
     let firstDue: number | null = null;
+    let firstDelayed: number | null = null;
     for (const found of this.#messagesBefore(scannedEnd, at)) {
       counts[found.dateMs === 0 ? "due" : "delayed"] += found.end - found.first;
       if (found.dateMs === 0) firstDue ??= found.first;
+      else firstDelayed ??= found.first;
     }
     const cancelled = state.cancelledBefore(end) - state.cancelledBefore(scannedEnd);
     const unscanned = Math.max(0, end - scannedEnd - cancelled);
-    return { ...counts, unscanned, firstDue, scannedEnd };
+    return { ...counts, unscanned, firstDue, firstDelayed, scannedEnd };
   }
 
   /** Returns the unread messages before an offset of the window. Due ones have the time 0. */

@@ -31,6 +31,7 @@ import { isNotLeading } from "../../controller/mod.ts";
 import { copyDelayMs, sendDeadLetters } from "./dead_letters.ts";
 import { deliverAfterOf } from "./control_headers.ts";
 import { addTo, hasCapacity } from "./delivery.ts";
+import { ExpiringJobs } from "./expiring_jobs.ts";
 import { GapScanner } from "./gap_scanner.ts";
 import { DelayListReader, type ListPartition } from "./delay_list_reader.ts";
 import type { QueueDeps } from "./queue_deps.ts";
@@ -495,12 +496,34 @@ export class LeaderQueue {
     return count;
   }
 
+  /** Prepares to dead-letter the delayed messages that a trim to the offset `end` would delete. */
+  expiringBefore(end: number): ExpiringJobs {
+    return new ExpiringJobs({
+      state: this.#state,
+      lists: this.lists,
+      gaps: this.gaps,
+      policy: () => this.#settings,
+      update: () => this.#update().at,
+      onRejected: (at) => this.#onRunsChanged(at),
+      loseBefore: (offset) => this.#loseBefore(offset, this.#partition.now()),
+    }, end);
+  }
+
   /** Expires leases, and skips messages below the log start offset. */
   #update(): { at: CurrentTime; end: number } {
     const { end, first } = this.#partition.readableRange(this.#settings);
     const at = this.#partition.now();
     this.#updateMemoryUsage();
     if (this.#state.stored.lists.length > 0) this.#scheduleTick(at, this.lists.advance(at));
+    this.#loseBefore(first, at);
+    if (at.nowMs >= this.#expiresMs) {
+      if (this.#state.expire(at, this.#settings)) this.#partition.changed();
+      this.#onRunsChanged(at);
+    }
+    return { at, end };
+  }
+
+  #loseBefore(first: number, at: CurrentTime): void {
     const { next } = this.#state.stored;
     const lost = this.#state.skipTo(first, this.gaps.messagesIn({ first: next, end: first }));
     if (lost > 0 && this.#state.stored.lost - lost === this.#state.stored.acceptedLost) {
@@ -512,11 +535,6 @@ export class LeaderQueue {
       this.#partition.changed();
       this.#scheduleTick(at, 0); // there may be capacity to pull from the delay lists now
     }
-    if (at.nowMs >= this.#expiresMs) {
-      if (this.#state.expire(at, this.#settings)) this.#partition.changed();
-      this.#onRunsChanged(at);
-    }
-    return { at, end };
   }
 
   /** Reports the queue's number of in-memory messages to the node, and updates its limit. */
@@ -815,7 +833,8 @@ export class LeaderQueue {
     }
     if (ms !== null && latestMs > dateMs + ms) {
       return `messages are delayed until ${new Date(latestMs).toISOString()}, ` +
-        `but retention.ms=${ms} may delete them earlier`;
+        `but retention.ms=${ms} may delete them earlier: raise it, or they will be ` +
+        (this.#settings.hasDeadLetters ? "dead-lettered" : "lost");
     }
     const { skewMs } = this.#partition;
     if (latestMs <= dateMs || skewMs <= CLOCK_SKEW_MS_MAX) return null;

@@ -258,6 +258,12 @@ export class LeaderQueues {
     await partition.carryLists(lastSegment);
   }
 
+  /** See {@link PartitionQueues.beforeTrim}. Returns `null` if the topic has no queues. */
+  beforeTrim(name: string, end: number): Promise<boolean> | null {
+    if (!this.#hasQueues(name)) return null;
+    return this.#partitionOf(name)?.beforeTrim(end) ?? Promise.resolve(false);
+  }
+
   /** Called by a salvage. See {@link PartitionQueues.saveLoaded}. */
   async saveLoaded(name: string): Promise<void> {
     await this.#partitions.get(name)?.saveLoaded();

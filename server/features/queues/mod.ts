@@ -15,7 +15,7 @@
  * - Persistence: `queue_record.ts` encodes state records, and `record_chain.ts` decides when to
  *   write a snapshot.
  * - Delayed messages: `delay_list*.ts` keep them in the log. `control_headers.ts` parses
- *   `walrus-deliver-after`.
+ *   `walrus-deliver-after`. `expiring_jobs.ts` dead-letters those that retention would delete.
  * - Dead letters: `dead_letter*.ts` write them, `pending_dead_letters.ts` lists them, and
  *   `redrive.ts` and `queue_redrive.ts` redrive them.
  * - Memory limits: `pending_message_memory.ts` and `span_memory.ts`.

@@ -34,6 +34,7 @@ import {
 } from "../../metadata/mod.ts";
 import { isNotLeading } from "../../controller/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordLocation } from "../../replication/mod.ts";
+import { deadLetterExpiring } from "./expiring_jobs.ts";
 import { LeaderQueue, type QueueHost } from "./leader_queue.ts";
 import type { QueueDeps } from "./queue_deps.ts";
 import { decodeQueues, decodeStartState } from "./queue_record.ts";
@@ -302,6 +303,24 @@ export class PartitionQueues implements QueueHost {
       this.#lists().every(({ segment, unsaved }) => unsaved !== null || segment > lastSegment),
       "Q13: no delay list remains in the segments that are compacted",
     );
+  }
+
+  /**
+   * Called before retention deletes the offsets before `end` (`expiring_jobs.ts`). Resolves with
+   * whether this node is still the leader.
+   */
+  async beforeTrim(end: number): Promise<boolean> {
+    const { clock, metadata: { state: { queues } } } = this.deps;
+    const all = [...queues.of(topicOfPartition(this.name)).values()];
+    await Promise.all(
+      all.map((info) =>
+        deadLetterExpiring(async () => (await this.open(info)).expiringBefore(end), {
+          clock,
+          isClosed: () => this.#isClosed || !queues.byId.has(info.id),
+        })
+      ),
+    );
+    return !this.#isClosed;
   }
 
   /**

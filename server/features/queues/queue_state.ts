@@ -528,6 +528,20 @@ export class QueueState {
     return true;
   }
 
+  /** Rejects the delayed messages in the runs before `end`. Returns whether there were any. */
+  rejectDelayed(
+    end: number,
+    now: { at: CurrentTime; policy: QueuePolicy; cause: string },
+  ): boolean {
+    const { dead } = this.stored;
+    this.#change({ first: 0, end }, (run) => {
+      if (!isWaiting(run) || isDue(run, now.at)) return [run];
+      // No worker holds the message, so no attempt is counted.
+      return this.#failAttempt({ ...run, attempts: run.attempts - 1 }, { ...now, isLast: true });
+    });
+    return this.stored.dead > dead;
+  }
+
   /**
    * Adds newly read messages to the runs without acquiring them, if there is capacity for all of
    * them.

@@ -101,6 +101,7 @@ export function wireReplication(base: Base, deps: ReplicationDeps): ReplicationL
         later().features.queues.leader.onNewData(partition);
       },
       onSealing: (partition) => later().features.queues.leader.handOver(partition),
+      beforeTrim: (partition, end) => later().features.queues.leader.beforeTrim(partition, end),
     },
     { replicas, fences, jobs },
   );

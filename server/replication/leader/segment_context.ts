@@ -154,6 +154,11 @@ export interface SegmentContext {
    * record.
    */
   onSealing?: (partition: string) => void;
+  /**
+   * Called before retention deletes the offsets before `end`. If it returns a promise, the trim
+   * waits for it, and happens only if the result is true.
+   */
+  beforeTrim?: (partition: string, end: number) => Promise<boolean> | null;
   events?: SegmentEvents | undefined;
 }
 

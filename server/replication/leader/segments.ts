@@ -488,7 +488,18 @@ export class Segments {
     segment: OpenSegment,
     firstSegment: number,
   ): Promise<void> {
-    const { metadata } = this.#context;
+    const { beforeTrim, metadata } = this.#context;
+    const { name } = partition;
+    const limitsOf = () =>
+      JSON.stringify(enforcedRetentionOf((metadata.state.partitions.get(name) ?? partition).topic));
+    const { baseOffset } = partition.segments.findLast(({ number }) => number <= firstSegment)!;
+    const preparing = beforeTrim?.(name, baseOffset);
+    if (preparing) {
+      const limits = limitsOf();
+      // During the wait, the retention may have been raised, and the segment may have rolled.
+      if (!await preparing || limitsOf() !== limits) return;
+      segment = this.#leaderSegments.get(name) ?? segment;
+    }
     // Preserve the producer state. Otherwise a concurrent retry would be stored as a duplicate.
     const producersSegment = partition.producersSegment ?? Infinity;
     if (
@@ -499,7 +510,6 @@ export class Segments {
     if (firstSegment <= partition.segments[0]!.number) return;
     // Preserve the queue state. Otherwise the next leader would redeliver all messages.
     if ((partition.queuesSegment ?? Infinity) < firstSegment) await segment.queues.carryOver();
-    const { name } = partition;
     await metadata.propose({
       kind: "trimPartition",
       partition: name,
