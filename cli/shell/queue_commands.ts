@@ -30,7 +30,7 @@ import type {
   TransactionList,
 } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
-import { configOption, FailureError } from "../common/mod.ts";
+import { configOption, EXIT, FailureError } from "../common/mod.ts";
 import { isoTimeText } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { jobCommands, queuePath } from "./job_commands.ts";
@@ -353,7 +353,8 @@ function redriveCommand(deps: ShellDeps): Command {
     name: "redrive",
     summary: "Make dead-lettered messages available again.",
     note: "This queue redelivers them, and their delivery count is reset. If the topic no\n" +
-      "longer has a message, its copy is appended, which groups receive too.",
+      "longer has a message, its copy is appended, which groups receive too.\n" +
+      "Exits with 1 if dead letters remain because the queue is full.",
     examples: ["queues redrive mails senders --all", "queues redrive mails senders 17"],
   }).argument("<topic>").argument("<queue>")
     .argument("[id]", "redrive only this dead letter (see dead-letters)", deadLetterOffset)
@@ -389,9 +390,9 @@ function redriveCommand(deps: ShellDeps): Command {
             "A dead letter whose message was deleted stays listed. To drop it, add --discard-deleted",
           );
         }
-        if (result.remaining > 0) {
-          deps.warn("Run the command again after workers have reduced the backlog.");
-        }
+        if (result.remaining === 0) return EXIT.ok;
+        deps.warn("Run the command again after workers have reduced the backlog.");
+        return EXIT.failure;
       },
     );
 }

@@ -1,16 +1,17 @@
 import assert from "node:assert/strict";
 import { WalrusClient } from "../../client/mod.ts";
+import { WAITING_MAX } from "../../server/features/queues/mod.ts";
 import type { Jobs, QueueDetails } from "../../server/protocols/http/api.ts";
 import { until } from "../../tests/cluster/mod.ts";
 import { LONG_TIMEOUT } from "../../tests/helpers/client/mod.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
-import { painterFor } from "../common/mod.ts";
+import { EXIT, painterFor } from "../common/mod.ts";
 import { runProgram } from "../program.ts";
 
 const PATH = "/v1/topics/t/queues/q";
 
-/** Runs `walrus cli queues`, and returns its output. */
-async function queues(address: string, command: string): Promise<string> {
+/** Runs `walrus cli queues`, and returns its output. It must exit with a given `exitCode`. */
+async function queues(address: string, command: string, exitCode?: number): Promise<string> {
   let text = "";
   const say = (part: string) => {
     text += part;
@@ -24,9 +25,18 @@ async function queues(address: string, command: string): Promise<string> {
     paint,
     paintError: paint,
   };
-  await runProgram(["cli", "--wait", "60s", "--addr", address, "queues", ...command.split(" ")], {
+  const code = await runProgram([
+    "cli",
+    "--wait",
+    "60s",
+    "--addr",
+    address,
+    "queues",
+    ...command.split(" "),
+  ], {
     output,
   });
+  assert.equal(code, exitCode ?? code);
   return text;
 }
 
@@ -55,4 +65,18 @@ Deno.test("walrus cli queues acquires jobs, lists and redrives dead letters, pur
   assert.match(await run("seek t q --to 2 --yes --json"), /^\{"changes":.*"from":2/);
   assert.match(await run(`release t q ${second}`), /Can't release the job/);
   assert.match(await run("seek t q --to tomorrow"), /Expected earliest, latest/);
+});
+
+Deno.test("walrus cli queues redrive exits with 1 if the queue has no room for all dead letters", async () => {
+  await using node = await startTestNode();
+  await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
+  await client.register("t");
+  await client.produce("t", Array<string>(WAITING_MAX + 1).fill("job"));
+  await until("all jobs are dead letters", async () => {
+    const { jobs } = await client.http<Jobs>(`POST ${PATH}/acquire?limit=1000`);
+    const receipts = jobs.map(({ receipt }) => receipt);
+    if (receipts.length > 0) await client.http(`POST ${PATH}/reject`, { receipts });
+    return (await client.http<QueueDetails>(`GET ${PATH}`)).deadLetters > WAITING_MAX;
+  });
+  assert.match(await queues(node.address, "redrive t q --all", EXIT.failure), /4,000 +0 +1\n/);
 });
