@@ -257,7 +257,9 @@ function seekCommand(deps: ShellDeps): Command {
         { changes },
         { json, table: (_, columns) => changesTable(rows, { columns, isDryRun: dryRun }) },
       );
-      if (!json && !dryRun) printOk(deps.output);
+      if (json) return;
+      if (dryRun) deps.warn(movesText(changes));
+      else printOk(deps.output);
     });
 }
 

@@ -56,7 +56,10 @@ Deno.test("walrus cli queues acquires jobs, lists and redrives dead letters, pur
   assert.match(await run("redrive t q 0"), /^redriven .*\n +1 +0 +0\n$/);
   assert.match(await run("redrive t q 0"), /already redriven/);
   assert.equal(await run("purge t q --yes"), "OK 3 messages purged\n");
-  assert.match(await run("seek t q --to earliest --dry-run"), /new\nt\/0 +3 +0\n$/);
+  assert.match(
+    await run("seek t q --to earliest --dry-run"),
+    /new\nt\/0 +3 +0\n.*replays up to 3 messages/,
+  );
   assert.match(await run("seek t/0 q --to 1 --yes"), /after\nt\/0 +3 +1\nOK\n$/);
   const table = await run("acquire t q -n 2 --within 50s --lease 1h");
   assert.match(table, /^receipt .* value\n\S+ +0 +1 +1 +b\n\S+ +0 +2 +1 +c\n$/);

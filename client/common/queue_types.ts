@@ -25,6 +25,8 @@ export interface SeekChange {
   readonly from: number;
   /** The offset of the next job after the seek. */
   readonly to: number;
+  /** Upper bound of the completed jobs that run again. A node of 0.8.0 omits it. */
+  readonly replayed?: number;
 }
 
 /** A dead letter that has not been redriven. */

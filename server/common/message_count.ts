@@ -95,6 +95,8 @@ export interface OffsetMove {
   readonly partition: number;
   readonly from: number | null;
   readonly to: number;
+  /** A queue's count of replayed messages. Default: the offsets from `to` to `from`. */
+  readonly replayed?: number;
 }
 
 /**
@@ -102,11 +104,13 @@ export interface OffsetMove {
  * count transaction markers and compacted messages.
  */
 export function movesText(changes: readonly OffsetMove[]): string {
-  const text = (sign: number) => {
-    const moves = changes.map(({ from, to }) => Math.max(0, sign * (to - (from ?? to))));
-    return messageCountText({ count: moves.reduce((a, b) => a + b, 0), isUpperBound: true });
+  const text = (countOf: (move: OffsetMove) => number) => {
+    const count = changes.reduce((sum, move) => sum + Math.max(0, countOf(move)), 0);
+    return messageCountText({ count, isUpperBound: true });
   };
-  return `This skips ${text(1)} and replays ${text(-1)}.`;
+  const skipped = text(({ from, to }) => to - (from ?? to));
+  const replayed = text(({ from, replayed, to }) => replayed ?? (from ?? to) - to);
+  return `This skips ${skipped} and replays ${replayed}.`;
 }
 
 /**

@@ -141,6 +141,7 @@ Deno.test("client.queue() lists and redrives dead letters, purges and seeks", as
         partition: 0,
         from: 3,
         to,
+        replayed: 3 - to,
       }]);
     }
   }, { nodes: 1 });

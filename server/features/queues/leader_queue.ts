@@ -770,6 +770,10 @@ export class LeaderQueue {
       id: this.#info.id,
       partition: partition.index,
       start: state.start,
+      completed: {
+        count: Math.max(0, next - state.start - pending) + state.cancelledBefore(end),
+        end: Math.max(next, (state.ahead.at(-1)?.offset ?? -1) + 1),
+      },
       end,
       available: availableMin + unread.unscanned,
       availableMin,

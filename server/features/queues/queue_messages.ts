@@ -161,6 +161,11 @@ export interface PartitionQueueReport extends QueueNumbers {
   readonly start: number;
   readonly end: number;
   readonly deadLetterRanges: readonly DeadLetterRange[];
+  /**
+   * The offsets after `start` that are no longer pending: their number, and an offset after the
+   * last one. A seek may replay them. A leader of 0.8.0 omits this.
+   */
+  readonly completed?: { readonly count: number; readonly end: number };
 }
 
 /** The values of the label `reason` in `walrus_queue_blocked`. Each has its own remedy. */

@@ -87,7 +87,10 @@ export async function seekQueue(
   validateSeekTarget(to, targets.length);
   const changes = await mapConcurrently(
     targets,
-    (target) => findSeekChange(routes, { topic, ...target }),
+    async (target) => {
+      const change = await findSeekChange(routes, { topic, ...target });
+      return replays === false ? { ...change, replayed: 0 } : change;
+    },
     PARTITION_LIMIT,
   );
   // Each leader checks this again. Here, a refusal leaves all partitions unchanged.

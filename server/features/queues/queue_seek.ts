@@ -30,6 +30,8 @@ export interface SeekChange {
   /** The queue's start offset before the seek. */
   readonly from: number;
   readonly to: number;
+  /** Upper bound of the completed messages that are delivered again. */
+  readonly replayed: number;
 }
 
 /**
@@ -81,12 +83,18 @@ export async function findSeekChange(
   const { end, partition, start: from } = report;
   const name = partitionName(topic, partition);
   const first = logStartOffsetOf(await routes.mustFindPartition(name));
-  if (typeof to === "string") return { partition, from, to: to === "earliest" ? first : end };
+  // One old pending message holds `from` back, so a seek to a later offset may replay too.
+  const { completed = { count: end - from, end } } = report;
+  const changeTo = (offset: number): SeekChange => {
+    const replayed = Math.min(completed.end - offset, Math.max(0, from - offset) + completed.count);
+    return { partition, from, to: offset, replayed: Math.max(0, replayed) };
+  };
+  if (typeof to === "string") return changeTo(to === "earliest" ? first : end);
   if ("timeMs" in to) {
     const found = await routeOffsetAt(routes, name, to.timeMs, { stopsAtHole: true });
-    return { partition, from, to: Math.min(end, found?.offset ?? end) };
+    return changeTo(Math.min(end, found?.offset ?? end));
   }
-  if (to.offset >= first && to.offset <= end) return { partition, from, to: to.offset };
+  if (to.offset >= first && to.offset <= end) return changeTo(to.offset);
   const text = `offset ${to.offset} is out of range for ${name}: expected ${first} to ${end}`;
   throw new OffsetOutOfRangeError(text);
 }

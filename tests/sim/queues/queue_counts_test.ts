@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { ClusterBroker } from "../../../server/broker/mod.ts";
+import { movesText } from "../../../server/common/message_count.ts";
 import { producedBatch } from "../../helpers/records/mod.ts";
 import { ENTRIES_PER_SEGMENT, STEP_MS_MAX } from "../directed_cluster.ts";
 import { sendHttp } from "../clients/http_client.ts";
@@ -156,4 +157,22 @@ Deno.test("The bounds include the delayed jobs that have become due while no wor
   const { available: [min, , max], hasOldest } = await countsOf(cluster);
   assert.ok(min! > 0 && min! <= 100 && max! >= 100 && hasOldest, `${min} to ${max}`);
   cluster.finish();
+});
+
+Deno.test("A seek's preview counts the finished jobs behind an older delayed one", async () => {
+  const { call, delay, finish, say, take, wait } = await withQueue("preview");
+  await delay(DAY_MS, ...Array<number>(100).fill(0));
+  await wait(200);
+  assert.equal((await take("a")).length, 100);
+  assert.ok(await say("a", "accept", 1, 101));
+  const preview = async (offset: number) =>
+    movesText(
+      await call(({ queues }) =>
+        queues.seek(QUEUE, { to: { offset }, partition: 0, isDryRun: true })
+      ),
+    );
+  assert.match(await preview(0), /skips 0 messages and replays up to 100 messages/);
+  assert.match(await preview(61), /replays up to 40 messages/);
+  assert.match(await preview(101), /replays 0 messages/);
+  finish();
 });

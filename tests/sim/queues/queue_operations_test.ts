@@ -72,7 +72,12 @@ Deno.test("A seek to an offset, a timestamp or the end replays or skips messages
   await put(3);
   assert.deepEqual(await take("a"), upTo(6));
   assert.ok(await say("a", "accept", 0, 5));
-  assert.deepEqual(await seek({ time, dryRun: true }), [{ partition: 0, from: 5, to: 3 }]);
+  assert.deepEqual(await seek({ time, dryRun: true }), [{
+    partition: 0,
+    from: 5,
+    to: 3,
+    replayed: 2,
+  }]);
   assert.deepEqual(await take("b"), []);
   await seek({ time });
   assert.equal(await say("a", "accept", 5), false);
@@ -82,7 +87,7 @@ Deno.test("A seek to an offset, a timestamp or the end replays or skips messages
   assert.deepEqual(await take("c", 2), [0, 1]);
   await seek({ offset: 5 });
   assert.deepEqual(await take("d"), [5]);
-  assert.deepEqual(await seek({ to: "latest" }), [{ partition: 0, from: 5, to: 6 }]);
+  assert.deepEqual(await seek({ to: "latest" }), [{ partition: 0, from: 5, to: 6, replayed: 0 }]);
   await put(1);
   assert.deepEqual(await take("e"), [6]);
   finish();

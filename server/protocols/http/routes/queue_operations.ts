@@ -74,6 +74,7 @@ export const QueueChanges = z.object({
     partition: count,
     from: count.describe("The first unacknowledged offset before the seek"),
     to: count,
+    replayed: count.describe("Upper bound of the completed messages that are delivered again"),
   })),
 }).openapi("QueueChanges");
 export type QueueChanges = z.infer<typeof QueueChanges>;
