@@ -83,7 +83,7 @@ export async function decideOnJob(
     return await decideOnJob(queue, decision);
   }
   const found = search.found();
-  const unread = offset >= state.stored.next && dueMs !== null && !state.isCancelledAhead(offset)
+  const unread = offset >= state.stored.next && dueMs !== null && !state.isCancelled(offset)
     ? { first: offset, end: offset + 1, attempts: 0, dateMs: dueMs, lease: null, cause: null }
     : null;
   const run = state.runAt(offset) ?? found[0]?.run ?? unread;
@@ -104,7 +104,7 @@ export async function decideOnJob(
           `${partition.name}: start its workers, and retry when they have caught up`,
       );
     }
-    state.decideAhead({ offset, isCancelled: action === "cancel" });
+    state.recordDecision({ offset, isCancelled: action === "cancel" });
     return true;
   }
   if (found.length > 0) {

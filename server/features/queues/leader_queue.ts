@@ -444,7 +444,7 @@ export class LeaderQueue {
       await this.#dropBefore(next, { endsLeases: true });
       return next;
     }
-    this.#state.reset(next);
+    this.#state.reset(next, { keepsCancels: next >= start && next > first });
     this.#invalid.atMs = -Infinity;
     this.#wakeWorkers();
     await this.#partition.commit();
@@ -861,7 +861,7 @@ export class LeaderQueue {
       this.#oldest = { offset, timestampMs: message?.timestampMs ?? -1, dueMs };
     }
     const { dueMs, timestampMs } = this.#oldest;
-    if (!isDue && (dueMs > at.dateMs || this.#state.isCancelledAhead(offset))) return null;
+    if (!isDue && (dueMs > at.dateMs || this.#state.isCancelled(offset))) return null;
     return timestampMs < 0 ? null : timestampMs;
   }
 }

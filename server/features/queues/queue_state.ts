@@ -58,6 +58,12 @@ export const LATE_OFFSETS_MAX = 8000;
  */
 const DEAD_LETTER_TOPICS_MAX = 8;
 
+/**
+ * Maximum number of cancels before `next` that a queue remembers: those with the highest offsets.
+ * Each state record with a new decision repeats them all.
+ */
+export const CANCELS_MAX = 512;
+
 /** Due messages at most this many offsets apart are fetched in one read. */
 const READ_GAP_OFFSETS_MAX = 32;
 
@@ -134,7 +140,7 @@ export interface StoredQueue {
   lost: number;
   /** The part of `lost` that an operator has accepted. */
   acceptedLost: number;
-  /** Sorted by offset. Those before `next` are obsolete. */
+  /** Sorted by offset. Before `next`, only cancels matter. See {@link CANCELS_MAX}. */
   ahead: readonly DecisionAhead[];
   /** The pending dead letters, with one element per dead-letter topic. */
   deadLetterRanges: DeadLetterRange[];
@@ -402,6 +408,8 @@ export class QueueState {
     // Confirm a duplicate accept only if the message can't be delivered again (rule Q21 in
     // docs/internals/queues.md). The message isn't pending in memory. But it could still be
     // delivered if it is unread, delayed on disk, or dead-lettered and later redriven.
+    // Q24: it may also have been cancelled, after a failover had lost the sender's lease.
+    if (this.#mayBeCancelled(offset)) return false;
     const { lists, next } = this.stored;
     const maybeInList = lists.some(({ lowestOffset }) => lowestOffset <= offset);
     return offset < next && !maybeInList && !history.mayBeDeadLettered(offset);
@@ -461,15 +469,31 @@ export class QueueState {
 
   /** The decisions on messages that the queue hasn't read yet. */
   get ahead(): readonly DecisionAhead[] {
-    const { stored } = this;
-    if ((stored.ahead[0]?.offset ?? Infinity) < stored.next) {
-      stored.ahead = stored.ahead.filter(({ offset }) => offset >= stored.next);
-    }
-    return stored.ahead;
+    const { ahead, next } = this.stored;
+    return ahead.length === 0 ? ahead : ahead.slice(this.#decisionIndexOf(next));
   }
 
-  isCancelledAhead(offset: number): boolean {
-    return this.ahead.some((each) => each.offset === offset && each.isCancelled);
+  /** Whether the queue remembers a cancel of the message. */
+  isCancelled(offset: number): boolean {
+    const decision = this.stored.ahead[this.#decisionIndexOf(offset)];
+    return decision?.offset === offset && decision.isCancelled;
+  }
+
+  /** Also true for the offsets whose cancels the queue may have forgotten. */
+  #mayBeCancelled(offset: number): boolean {
+    const isFull = this.#decisionIndexOf(this.stored.next) >= CANCELS_MAX;
+    return this.isCancelled(offset) || (isFull && offset < this.stored.ahead[0]!.offset);
+  }
+
+  /** Returns the index of the first decision at or after the offset. */
+  #decisionIndexOf(offset: number): number {
+    const { ahead } = this.stored;
+    return bisect(ahead.length, (at) => ahead[at]!.offset < offset);
+  }
+
+  /** Whether the message may have been dead-lettered. */
+  mayBeDeadLettered(offset: number): boolean {
+    return this.#ended.historyOf({ first: offset, end: offset + 1 }, "").mayBeDeadLettered(offset);
   }
 
   /** Counts the cancelled messages from `next` to `end`. */
@@ -477,10 +501,16 @@ export class QueueState {
     return this.ahead.filter(({ isCancelled, offset }) => isCancelled && offset < end).length;
   }
 
-  /** Records a decision, which takes effect when the queue reads the message. */
-  decideAhead(decision: DecisionAhead): void {
-    const others = this.ahead.filter(({ offset }) => offset !== decision.offset);
-    this.stored.ahead = [...others, decision].sort((a, b) => a.offset - b.offset);
+  /** Records a decision. If the message is unread, it takes effect when the queue reads it. */
+  recordDecision(decision: DecisionAhead): void {
+    const { ahead, next } = this.stored;
+    const all = [...ahead.filter(({ offset }) => offset !== decision.offset), decision]
+      .sort((a, b) => a.offset - b.offset);
+    const read = all.filter(({ isCancelled, offset }) => isCancelled && offset < next);
+    this.stored.ahead = [
+      ...read.slice(-CANCELS_MAX),
+      ...all.filter(({ offset }) => offset >= next),
+    ];
   }
 
   /** Removes the cancelled messages, and the delay of the released ones. */
@@ -512,6 +542,7 @@ export class QueueState {
     now: { at: CurrentTime; policy: QueuePolicy; cause?: string },
   ): boolean {
     if (this.runAt(offset)?.cause !== null) return false;
+    if (action === "cancel") this.recordDecision({ offset, isCancelled: true });
     const isLast = action === "reject";
     const cause = now.cause ??
       (isLast ? "rejected by an operator" : "released by an operator");
@@ -779,12 +810,16 @@ export class QueueState {
   /**
    * Discards all runs and delay lists, and continues at `next`. Earlier archiving messages are
    * still dead-lettered.
+   *
+   * @param options Without `keepsCancels`, the cancelled messages from `next` on are replayed too.
    */
-  reset(next: number): void {
+  reset(next: number, { keepsCancels = true } = {}): void {
+    const ahead = this.stored.ahead
+      .filter(({ isCancelled, offset }) => isCancelled && (keepsCancels || offset < next));
     this.#ended.clear(); // ⛔ Q20: a late accept must not complete a replayed message
     this.#change({ first: 0, end: next }, (run) => run.cause === null ? [] : [run]);
     this.#change({ first: next, end: Infinity }, () => []);
-    Object.assign(this.stored, { next, ahead: [], lists: [], mark: { dateMs: 0, first: 0 } });
+    Object.assign(this.stored, { next, ahead, lists: [], mark: { dateMs: 0, first: 0 } });
   }
 
   /**
@@ -828,6 +863,7 @@ export class QueueState {
     if (run !== undefined && run.cause !== null) return "later";
     if (run !== undefined || offset >= this.stored.next) return "needless";
     if (this.capacity === 0) return "later";
+    if (this.isCancelled(offset)) this.recordDecision({ offset, isCancelled: false });
     this.#insert(this.#indexOf(offset), { ...NO_RUN, first: offset, end: offset + 1 });
     return "done";
   }

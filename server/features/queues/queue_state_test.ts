@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
-import { type Acknowledgement, QueueState, WAITING_MAX } from "./queue_state.ts";
+import { type Acknowledgement, CANCELS_MAX, QueueState, WAITING_MAX } from "./queue_state.ts";
 import type { CurrentTime, Lease, QueuePolicy } from "./queue_types.ts";
 
 const POLICY: QueuePolicy = {
@@ -265,4 +265,18 @@ Deno.test("QueueState adds the clock uncertainty to a delay", () => {
   const acks = { first: 0, end: 1, holder: "a", action: "release", ms: 3000 } as const;
   state.acknowledge(acks, { ...momentAt(0), clockUncertaintyMs: () => 220 }, POLICY);
   assert.equal(state.runAt(0)!.dateMs, DATE_MS + 3220);
+});
+
+Deno.test("QueueState confirms no accept of a cancelled message, even if it has forgotten the cancel", () => {
+  const state = QueueState.at(0);
+  const at = { nowMs: 0, dateMs: 0 };
+  const policy = { maxAttempts: 1, acquiredMax: 1, hasDeadLetters: true, delayMs: () => 0 };
+  const end = CANCELS_MAX + 10;
+  state.pass({ first: 0, end, messages: [{ first: 0, end, dateMs: 0 }] });
+  for (let offset = 0; offset < end; offset++) state.decide(offset, "cancel", { at, policy });
+  assert.equal(state.stored.ahead.length, CANCELS_MAX);
+  const next = new QueueState(state.stored);
+  for (let first = 0; first < end; first++) {
+    assert.ok(!next.isValid({ first, end: first + 1, holder: "a", action: "accept" }, policy));
+  }
 });

@@ -115,7 +115,7 @@ export type JobAction = "release" | "reject" | "cancel";
 /** `run` is like `release`, but leaves a job with its worker. */
 export type JobRequest = JobAction | "run";
 
-/** An operator has cancelled or released a message that the queue hasn't read yet. */
+/** An operator has cancelled a message, or released one that the queue hasn't read yet. */
 export interface DecisionAhead {
   readonly offset: number;
   readonly isCancelled: boolean;

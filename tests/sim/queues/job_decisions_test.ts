@@ -84,3 +84,39 @@ Deno.test("Lost jobs stay unaccepted across a failover, until an operator accept
   assert.deepEqual([lostTotal, unacceptedLost], [6, 0]);
   finish();
 });
+
+Deno.test("A seek forward keeps the cancels, and a seek to the earliest offset replays them", async () => {
+  const { call, decide, delay, finish, leader, takeAll, wait } = await withJobs("seek");
+  const seek = (offset: number) =>
+    call(({ queues }) => queues.reset({ ...QUEUE, partition: 0 }, offset));
+  await delay(...Array<number>(20).fill(0));
+  for (const offset of [10, 38]) await decide("cancel", offset);
+  leader().kill();
+  await wait(LATER_MS + 1000);
+  await seek(5);
+  await seek(5);
+  assert.deepEqual(await takeAll(), range(5, 40).filter((each) => each !== 10 && each !== 38));
+  await seek(0);
+  assert.deepEqual(await takeAll(), range(0, 40));
+  finish();
+});
+
+Deno.test("An accept fails after a cancel of a job whose lease a failover has lost", async () => {
+  const { call, finish, leader, put, say, take, wait } = await setUp("both");
+  const failOver = async () => {
+    const old = leader();
+    old.kill();
+    await wait(5000);
+    old.start();
+    await wait(5000);
+  };
+  await put(2);
+  assert.deepEqual(await take("a"), [0, 1]);
+  assert.ok(await say("a", "accept", 1));
+  await failOver();
+  await call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, 0, "cancel"));
+  assert.ok(!await say("a", "accept", 0));
+  await failOver();
+  assert.deepEqual([await say("a", "accept", 0), await say("a", "accept", 1)], [false, true]);
+  finish();
+});
