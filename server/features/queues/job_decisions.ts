@@ -12,12 +12,12 @@ import {
   requireExpected,
   versionOf,
 } from "../../common/mod.ts";
-import { requireFormat } from "../../metadata/mod.ts";
+import { type QueueInfo, requireFormat } from "../../metadata/mod.ts";
 import { deliverAfterOf } from "./control_headers.ts";
 import type { DelayListReader } from "./delay_list_reader.ts";
 import type { LedPartition } from "./led_partition.ts";
 import type { QueueDeps } from "./queue_deps.ts";
-import type { PendingMessage } from "./queue_messages.ts";
+import type { JobDecision, LeaderDecision, PendingMessage } from "./queue_messages.ts";
 import { readMessage } from "./queue_reads.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
@@ -27,11 +27,23 @@ import type { CurrentTime, JobRequest, Run } from "./queue_types.ts";
 /** Maximum number of decisions on messages that the queue hasn't read yet. */
 export const AHEAD_MAX = 4000;
 
+/** An isolated leader may deliver for this long after its successor starts, in milliseconds. */
+const DEPOSED_MS_MAX = 2000;
+
+/** The messages that an earlier leader could deliver: those before `end` and due by `dateMs`. */
+export interface Takeover {
+  readonly end: number;
+  readonly dateMs: number;
+  /** When that leader's last segment was sealed. It delivered nothing for a later queue. */
+  readonly sealedMs: number;
+}
+
 type JobState = Pick<PendingMessage, "attempts" | "state" | "worker">;
 
 /** One queue in one partition. */
 interface DecidingQueue {
-  readonly id: number;
+  readonly info: Pick<QueueInfo, "createdMs" | "id">;
+  readonly takeover: Takeover;
   readonly partition: LedPartition<Pick<QueueDeps, "metadata" | "routes">>;
   readonly state: QueueState;
   readonly lists: DelayListReader;
@@ -55,22 +67,33 @@ export function jobVersionOf(queueId: number, { attempts, state, worker }: JobSt
 }
 
 /**
- * Applies the decision in memory. Returns false if the message is not pending.
+ * Returns whether the job is now as the action asks.
+ *
+ * @throws {RejectedError} if a worker holds a job that was to be cancelled.
+ */
+export function requireNotRunning({ outcome, worker }: JobDecision, action: JobRequest): boolean {
+  if (outcome !== "running" || action === "run") return outcome === "done" || outcome === "running";
+  throw new RejectedError(`the job is running on ${worker}, so it can't be cancelled`);
+}
+
+/**
+ * Applies the decision in memory.
  *
  * @throws {ChangedError | RejectedError} if nothing was changed.
  */
 export async function decideOnJob(
   queue: DecidingQueue,
   decision: Expecting & { offset: number; action: JobRequest },
-): Promise<boolean> {
-  const { id, lists, partition, policy, state } = queue;
+): Promise<LeaderDecision> {
+  const { info: { id }, lists, partition, policy, state } = queue;
   const { offset } = decision;
   const action = decision.action === "run" ? "release" : decision.action;
   const requireState = (run: Run | null, at: CurrentTime) =>
     requireExpected(
       decision,
       "the job or its queue",
-      () => run && jobVersionOf(id, jobStateOf(run, at)),
+      // Without a job, only the queue's identity can match.
+      () => run === null ? `${id}` : jobVersionOf(id, jobStateOf(run, at)),
     );
   const requireDecisions = (name: string) =>
     requireFormat(partition.deps.metadata.state, { name, format: DECISIONS_FORMAT });
@@ -88,11 +111,15 @@ export async function decideOnJob(
     : null;
   const run = state.runAt(offset) ?? found[0]?.run ?? unread;
   requireState(run?.cause === null ? run : null, at);
-  if (run?.cause !== null) return false;
-  if (decision.action === "run" && run.lease !== null) return true;
-  if (action === "cancel" && run.lease !== null) {
-    throw new RejectedError(`the job is running on ${run.lease.worker}, so it can't be cancelled`);
+  if (run === null) return whyNotPending(queue, { offset, exists: dueMs !== null });
+  if (run.cause !== null) return { outcome: "deadLettered" };
+  if (run.lease !== null && (decision.action === "run" || action === "cancel")) {
+    return { outcome: "running", worker: run.lease.worker };
   }
+  const done = {
+    outcome: "done",
+    mayHaveRun: mayHaveRun(queue, { ...run, first: offset }),
+  } as const;
   if (run === unread) {
     requireDecisions("a decision on a job that the queue hasn't reached");
     if (action === "reject") {
@@ -105,14 +132,33 @@ export async function decideOnJob(
       );
     }
     state.recordDecision({ offset, isCancelled: action === "cancel" });
-    return true;
+    return done;
   }
   if (found.length > 0) {
     requireDecisions("a decision on one of so many delayed jobs");
     lists.remove(found, offset);
     state.admit(found[0]!.run);
   }
-  return state.decide(offset, action, { at, policy });
+  state.decide(offset, action, { at, policy });
+  return done;
+}
+
+/** A take writes nothing, so no leader knows which due messages its predecessor has delivered. */
+function mayHaveRun({ info, takeover }: DecidingQueue, run: Run): boolean {
+  if (run.attempts > 0 || run.lease !== null || run.closes !== undefined) return true;
+  if (run.first >= takeover.end || info.createdMs > takeover.sealedMs) return false;
+  return run.dateMs <= takeover.dateMs + DEPOSED_MS_MAX;
+}
+
+function whyNotPending(
+  { partition, state }: DecidingQueue,
+  { exists, offset }: { offset: number; exists: boolean },
+): LeaderDecision {
+  if (state.isCancelled(offset)) return { outcome: "cancelled" };
+  const isDeleted = offset < partition.readableRange().first;
+  const outcome = isDeleted ? "deleted" : exists ? "finished" : "noSuchJob";
+  const { deadLetterRanges } = state.stored;
+  return state.mayBeDeadLettered(offset) ? { outcome, deadLetterRanges } : { outcome };
 }
 
 /** Returns the time in a message's header, or 0. Returns `null` if there is no such message. */

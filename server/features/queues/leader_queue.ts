@@ -41,6 +41,7 @@ import {
   type AcquireRequest,
   BLOCKED_REASONS,
   type DeadLetterPosition,
+  type LeaderDecision,
   type PartitionQueueReport,
   type PartitionRedrive,
   type PendingMessage,
@@ -66,7 +67,7 @@ import {
 import type { CurrentTime, JobRequest, Run } from "./queue_types.ts";
 import { pendingCountOf, Redrive } from "./redrive.ts";
 import { SpanAllowance } from "./span_memory.ts";
-import { decideOnJob } from "./job_decisions.ts";
+import { decideOnJob, type Takeover } from "./job_decisions.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
 
 /** Maximum number of reads per take request, so that other requests aren't starved. */
@@ -106,6 +107,7 @@ type TimedTakeRequest = AcquireRequest & { readonly deadlineMs: number };
 export interface QueueHost extends ListPartition<QueueDeps> {
   /** The difference between local time and cluster time, in milliseconds. */
   readonly skewMs: number;
+  readonly takeover: Takeover;
 }
 
 /**
@@ -407,28 +409,26 @@ export class LeaderQueue {
     return messages;
   }
 
-  /**
-   * Applies an operator's decision. Resolves when it is committed, or with false if the message is
-   * not pending.
-   */
-  async decide(offset: number, action: JobRequest, expecting?: Expecting): Promise<boolean> {
-    // The operator may have listed the message on a previous leader.
-    if (offset >= this.#state.stored.next) await this.unfinished();
-    const isDone = await decideOnJob(
+  /** Applies an operator's decision. Resolves when it is committed. */
+  async decide(offset: number, action: JobRequest, options?: Expecting): Promise<LeaderDecision> {
+    // Only a message in the runs can fail. The operator may have listed it on a previous leader.
+    if (action === "reject" && offset >= this.#state.stored.next) await this.unfinished();
+    const decision = await decideOnJob(
       {
-        id: this.#info.id,
+        info: this.#info,
+        takeover: this.#partition.takeover,
         partition: this.#partition,
         state: this.#state,
         lists: this.lists,
         policy: this.#settings,
         update: () => this.#update().at,
       },
-      { ...expecting, offset, action },
+      { expected: options?.expected, offset, action },
     );
     this.#onRunsChanged(this.#partition.now());
     // ⛔ Also if nothing has changed. This may be the retry of a decision that isn't committed yet.
     await this.#partition.commit();
-    return isDone;
+    return decision;
   }
 
   /**

@@ -28,6 +28,7 @@
  */
 
 export { DECISIONS_FORMAT } from "./queue_record.ts";
+export { requireNotRunning } from "./job_decisions.ts";
 export { FREE_CLOSES_MAX } from "./delivery.ts";
 export * from "./pending_message_memory.ts";
 export * from "./queue_messages.ts";

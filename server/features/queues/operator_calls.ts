@@ -4,15 +4,17 @@
  * @module
  */
 
-import { type PartitionOffsets, sameIdentity } from "../../common/mod.ts";
-import { type QueueInfo, requireFormat } from "../../metadata/mod.ts";
+import { type PartitionOffsets, sameIdentity, TopicRecreatedError } from "../../common/mod.ts";
+import { partitionName, type QueueInfo, requireFormat } from "../../metadata/mod.ts";
 import {
   type DeadLetterSearch,
+  hasDeadLetter,
   listPendingDeadLetters,
   partitionOfDeadLetter,
   type PendingDeadLetters,
 } from "./pending_dead_letters.ts";
 import type {
+  JobDecision,
   PendingMessage,
   RedriveOptions,
   RedriveOutcome,
@@ -26,7 +28,7 @@ import { redriveQueue } from "./queue_redrive.ts";
 import { jobVersionOf } from "./job_decisions.ts";
 import type { JobRequest } from "./queue_types.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
-import type { QueueName, QueuePartition, QueuesDeps, Versioned } from "./queue_api.ts";
+import type { JobTarget, QueueName, QueuePartition, QueuesDeps, Versioned } from "./queue_api.ts";
 import type { QueueCatalog } from "./queue_catalog.ts";
 import { Backoff, sleep } from "../../../world/mod.ts";
 
@@ -186,18 +188,49 @@ export class OperatorCalls {
     }));
   }
 
-  async decide(target: QueuePartition, offset: number, action: JobRequest): Promise<boolean> {
-    const { expected } = target;
-    const queue = { ...target, ...sameIdentity(target) };
-    await this.#catalog.mustFind(queue);
+  async decide(target: JobTarget, offset: number, action: JobRequest): Promise<JobDecision> {
+    const { metadata, routes } = this.#deps;
+    const { expected, owner: quotaOwner = "", partition } = target;
     if (action === "cancel" || action === "run") {
-      requireFormat(this.#deps.metadata.state, {
-        name: `the action ${action}`,
-        format: DECISIONS_FORMAT,
-      });
+      requireFormat(metadata.state, { name: `the action ${action}`, format: DECISIONS_FORMAT });
     }
-    return await this.#catalog.change(queue, this.#catalog.rpc.decide, [offset, action, {
-      expected,
-    }]);
+    const queue = await this.#queueOfJob(target);
+    // A queue is deleted with its topic, so its id also pins the topic that was checked.
+    const pinned = { ...target, expected: [`${queue.id}`] };
+    const options = { expected, wantsDecision: true };
+    const response = await this.#catalog.callLeader(pinned, this.#catalog.rpc.decide, [
+      offset,
+      action,
+      options,
+    ]);
+    if (response.decision === undefined) {
+      return response.result ? { outcome: "done", mayHaveRun: true } : { outcome: "notPending" };
+    }
+    const { deadLetterRanges: ranges = [], ...decision } = response.decision;
+    const isDead = await hasDeadLetter(
+      routes,
+      { queue, quotaOwner },
+      { partition, offset, ranges },
+    );
+    return isDead === false ? decision : { outcome: isDead ? "deadLettered" : "notPending" };
+  }
+
+  /** Creates a missing queue as its first worker would, because a job exists before that worker. */
+  async #queueOfJob(target: JobTarget): Promise<QueueInfo> {
+    const { routes } = this.#deps;
+    const { expected, partition, topic, topicId } = target;
+    const requireTopic = async () => {
+      const info = await routes.mustFindPartition(partitionName(topic, partition));
+      if (topicId === undefined || topicId === routes.topicIds.of(info.topic)) return;
+      throw new TopicRecreatedError(topic);
+    };
+    if (expected === undefined && this.#catalog.find(target) === undefined) {
+      await routes.refresh("the topic may have been re-created");
+      await requireTopic();
+      await this.#catalog.findOrCreate(target, { isExplicit: false, isShareGroup: false });
+    }
+    const queue = await this.#catalog.mustFind({ ...target, ...sameIdentity(target) });
+    await requireTopic();
+    return queue;
   }
 }

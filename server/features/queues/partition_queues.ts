@@ -35,6 +35,7 @@ import {
 import { isNotLeading } from "../../controller/mod.ts";
 import { LOST_QUEUES, type OpenSegment, type RecordLocation } from "../../replication/mod.ts";
 import { deadLetterExpiring } from "./expiring_jobs.ts";
+import type { Takeover } from "./job_decisions.ts";
 import { LeaderQueue, type QueueHost } from "./leader_queue.ts";
 import type { QueueDeps } from "./queue_deps.ts";
 import { decodeQueues, decodeStartState } from "./queue_record.ts";
@@ -66,6 +67,7 @@ export class PartitionQueues implements QueueHost {
   readonly name: string;
   readonly index: number;
   readonly deps: QueueDeps;
+  readonly takeover: Takeover;
   /**
    * The user that requested the last change. It is charged for a state record in which no queue has
    * changed.
@@ -98,6 +100,8 @@ export class PartitionQueues implements QueueHost {
     this.#topicEpoch = partition.topicEpoch;
     this.#nodeEpoch = open.leaderNodeEpoch;
     this.#segment = open.number;
+    const sealedMs = partition.segments.at(-2)?.sealedMs || Infinity;
+    this.takeover = { end: open.baseOffset, dateMs: deps.dates().latestMs, sealedMs };
   }
 
   /**

@@ -11,6 +11,7 @@ import { findDeadLetters, type FoundDeadLetter } from "./dead_letters.ts";
 import { withDeadLetterMemory } from "./dead_letter_reads.ts";
 import { previewOf } from "./pending_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
+import type { DeadLetterRange } from "./queue_state.ts";
 import { isPending } from "./redrive.ts";
 
 /** Maximum number of dead letters per page. */
@@ -95,6 +96,31 @@ export async function partitionOfDeadLetter(
   if (range === null || search.offset < range.first || search.offset >= range.end) return null;
   const { deadLetters } = await readDeadLetters(routes, { ...search, count: 1 });
   return deadLetters[0]?.partition ?? null;
+}
+
+/**
+ * Returns whether one of a partition's `ranges` has a pending dead letter of the message, or `null`
+ * if they are too long to search.
+ */
+export async function hasDeadLetter(
+  routes: Routes,
+  search: Omit<DeadLetterSearch, "topic">,
+  job: { partition: number; offset: number; ranges: readonly DeadLetterRange[] },
+): Promise<boolean | null> {
+  let reads = 0;
+  for (const pending of job.ranges) {
+    const { from, topic } = pending;
+    const range = await rangeOf(routes, topic) ?? { first: 0, end: 0 };
+    const isWanted = ({ deadLetterOffset, offset, partition }: PendingDeadLetter) =>
+      partition === job.partition && offset === job.offset && isPending(pending, deadLetterOffset);
+    for (let offset = Math.max(from, range.first); offset < range.end;) {
+      if (++reads > PAGE_READS_MAX) return null;
+      const found = await readDeadLetters(routes, { ...search, topic, offset });
+      if (found.deadLetters.some(isWanted)) return true;
+      offset = found.end;
+    }
+  }
+  return false;
 }
 
 /** Reads dead letters. The result doesn't reference the read buffers. */

@@ -15,6 +15,7 @@ import type { PendingDeadLetters } from "./pending_dead_letters.ts";
 import type {
   AcquiredMessages,
   AcquireRequest,
+  JobDecision,
   PendingMessage,
   RedriveOptions,
   RedriveOutcome,
@@ -49,6 +50,11 @@ export interface ConfigureOptions extends Owned, WithAuthorizer, Expecting {
 /** Identifies one partition of a queue. */
 export interface QueuePartition extends QueueName {
   readonly partition: number;
+}
+
+/** The partition of a job. With `topicId`, a re-created topic throws `TopicRecreatedError`. */
+export interface JobTarget extends QueuePartition {
+  readonly topicId?: string | undefined;
 }
 
 /**
@@ -177,9 +183,9 @@ export interface QueueApi {
   unfinished(name: QueueName, partition: number | null): Promise<Versioned<PendingMessage>[]>;
   /**
    * Releases or rejects a pending message regardless of its lease, or cancels one that has none.
-   * Returns false if it is no longer pending. `expected` refers to the message.
+   * It creates a missing queue like {@link take}. `expected` refers to the message.
    */
-  decide(target: QueuePartition, offset: number, action: JobRequest): Promise<boolean>;
+  decide(target: JobTarget, offset: number, action: JobRequest): Promise<JobDecision>;
   /**
    * Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects
    * Kafka's defaults.

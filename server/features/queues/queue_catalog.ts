@@ -264,25 +264,33 @@ export class QueueCatalog {
     return [...new Set(partitions.map((partition) => openSegmentOf(partition).leader))];
   }
 
-  async change<Args, Result>(
+  /** Like {@link callLeader}, but returns only the response's `result`. */
+  change<Args, Result>(
     target: QueuePartition,
-    { handler, method }: ChangeEndpoint<Args, Result>,
+    endpoint: ChangeEndpoint<Args, { result: Result }>,
     args: NoInfer<Args>,
   ): Promise<Result> {
+    return this.callLeader(target, endpoint, args).then(({ result }) => result);
+  }
+
+  async callLeader<Args, Response extends object>(
+    target: QueuePartition,
+    { handler, method }: ChangeEndpoint<Args, Response>,
+    args: NoInfer<Args>,
+  ): Promise<Response> {
     const { routes } = this.#deps;
     const { id } = this.find(target) ?? await this.mustFind(target);
     // The leader changes only the queue with this id.
     if (target.expected) requireExpected(sameIdentity(target), "the queue", () => `${id}`);
     const partition = partitionName(target.topic, target.partition);
     const change = { id, partition, quotaOwner: target.owner ?? "", args };
-    const { result } = await routes.callLeader(
+    return await routes.callLeader(
       change.partition,
       ({ leader }, timeoutMs) =>
         leader === routes.nodeId
           ? Promise.resolve(handler(change))
           : method.call(routes.peers, leader, change, { timeoutMs }),
     );
-    return result;
   }
 
   find({ queue, topic }: QueueName): QueueInfo | undefined {

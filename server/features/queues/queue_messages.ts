@@ -103,6 +103,32 @@ export interface PendingMessage {
   readonly preview: string | null;
 }
 
+/** What a decision on a job has done, or why it has changed nothing. */
+export const JOB_OUTCOMES = {
+  done: "the change is durable",
+  running: "a worker holds the job",
+  cancelled: "the job was already cancelled",
+  deadLettered: "the job was dead-lettered",
+  finished: "the job is finished or was skipped",
+  deleted: "the topic no longer has the message",
+  noSuchJob: "there is no job at this offset",
+  notPending: "the job is finished, cancelled or dead-lettered, or doesn't exist",
+} as const;
+
+/** The result of an operator's decision on one job. */
+export interface JobDecision {
+  readonly outcome: keyof typeof JOB_OUTCOMES;
+  /** With `done`: whether a worker may have started the job before. It may still be running. */
+  readonly mayHaveRun?: boolean;
+  /** With `running`: the lease holder. */
+  readonly worker?: string;
+}
+
+/** A leader's {@link JobDecision}. The outcome is `deadLettered` if a range has the job. */
+export interface LeaderDecision extends JobDecision {
+  readonly deadLetterRanges?: readonly DeadLetterRange[];
+}
+
 /** The queue and partition that a change applies to. */
 export interface QueueTarget {
   readonly id: number;

@@ -5,7 +5,7 @@
  */
 
 import type { Clock } from "../../../world/mod.ts";
-import { withLimit } from "../../common/mod.ts";
+import { type Expecting, withLimit } from "../../common/mod.ts";
 import {
   defineService,
   type LocalEndpoint,
@@ -13,9 +13,11 @@ import {
   rpc,
   serve,
 } from "../../rpc/mod.ts";
+import { requireNotRunning } from "./job_decisions.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
-import type { PartitionQueueReport, QueueTarget } from "./queue_messages.ts";
+import type { LeaderDecision, PartitionQueueReport, QueueTarget } from "./queue_messages.ts";
+import type { JobRequest } from "./queue_types.ts";
 
 type ChangeRequest<Args> = QueueTarget & { readonly args: Args };
 /**
@@ -25,10 +27,7 @@ type ChangeRequest<Args> = QueueTarget & { readonly args: Args };
 type ChangeResponse<Result> = { result: Result } | null;
 
 /** The endpoint of a method that changes a queue in one partition. */
-export type ChangeEndpoint<Args, Result> = LocalEndpoint<
-  ChangeRequest<Args>,
-  ChangeResponse<Result>
->;
+export type ChangeEndpoint<Args, Response> = LocalEndpoint<ChangeRequest<Args>, Response | null>;
 
 /** Declares an RPC for the named method of {@link LeaderQueue}. */
 function changeRpc<Name extends keyof LeaderQueue>() {
@@ -45,7 +44,11 @@ export const QUEUE_RPC = defineService("queues", {
   /** Reports the queues with these ids. Unavailable partitions are omitted. */
   report: rpc<readonly number[], readonly PartitionQueueReport[]>(),
   acknowledge: changeRpc<"acknowledge">(),
-  decide: changeRpc<"decide">(),
+  /** A node of 0.8.0 sends no `wantsDecision`, and responds without a `decision`. */
+  decide: rpc<
+    ChangeRequest<[number, JobRequest, (Expecting & { wantsDecision?: boolean })?]>,
+    { result: boolean; decision?: LeaderDecision } | null
+  >(),
   discard: changeRpc<"discard">(),
   purge: changeRpc<"purge">(),
   releaseAll: changeRpc<"releaseAll">(),
@@ -70,7 +73,14 @@ export function serveQueues(
     },
     report: (ids) => leader.report(ids),
     acknowledge: (call) => leader.change(call, (queue) => queue.acknowledge(...call.args)),
-    decide: (call) => leader.change(call, (queue) => queue.decide(...call.args)),
+    decide: async (call) => {
+      const [, action, options] = call.args;
+      const response = await leader.change(call, (queue) => queue.decide(...call.args));
+      if (response === null) return null;
+      const { result: decision } = response;
+      if (options?.wantsDecision) return { result: decision.outcome === "done", decision };
+      return { result: requireNotRunning(decision, action) };
+    },
     discard: (call) => leader.change(call, (queue) => queue.discard(...call.args)),
     purge: (call) => leader.change(call, (queue) => queue.purge(...call.args)),
     releaseAll: (call) => leader.change(call, (queue) => queue.releaseAll(...call.args)),

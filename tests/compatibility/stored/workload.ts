@@ -398,7 +398,8 @@ async function queue(site: Site): Promise<FeatureContents> {
   for (const value of ["v10", "v11"]) await append(site, { topic, value });
   for (const offset of [delayed.pop()!, 11]) {
     const target = { ...QUEUE, partition: 0 };
-    assert.ok(await call(site, ({ queues }) => queues.decide(target, offset, "cancel")));
+    const { outcome } = await call(site, ({ queues }) => queues.decide(target, offset, "cancel"));
+    assert.equal(outcome, "done");
   }
   const path = `/v1/topics/${topic}/queues/${QUEUE.queue}`;
   const someDue: Contents[number] = ["acquire", "5.5", [2, 3, 4, 5, 10]];

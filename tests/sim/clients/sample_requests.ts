@@ -108,6 +108,7 @@ const BODIES: Readonly<Record<string, unknown>> = {
   [`PUT ${QUEUE_PATH}`]: { settings: {} },
   [`POST ${QUEUE_PATH}/purge`]: { offsets: [{ partition: 0, offset: 0 }] },
   [`POST ${QUEUE_PATH}/seek`]: { to: "earliest" },
+  [`POST ${QUEUE_PATH}/jobs/{action}`]: { jobs: [{ partition: 0, offset: 0 }] },
   [`POST ${QUEUE_PATH}/accept`]: RECEIPTS,
   [`POST ${QUEUE_PATH}/release`]: RECEIPTS,
   [`POST ${QUEUE_PATH}/reject`]: RECEIPTS,

@@ -12,6 +12,8 @@ const DRIFT = 0.05;
 const DRIFT_MS = 50;
 /** Maximum time that a deposed leader may continue to serve, in milliseconds. */
 const OLD_LEADER_MS = 3000;
+const ACCEPTED = "it was accepted";
+const CANCELLED = "it was cancelled";
 
 /** One delivery of a message to a worker. */
 export interface Delivery {
@@ -110,7 +112,7 @@ export class QueueHistory {
   /** Records that the accept was confirmed. */
   wasAccepted(delivery: Delivery, sinceMs: number): void {
     this.accepted++;
-    this.#job(delivery).promises.push({ sinceMs, dueMs: Infinity, why: "it was accepted" });
+    this.#job(delivery).promises.push({ sinceMs, dueMs: Infinity, why: ACCEPTED });
   }
 
   /** Records that an operator is about to cancel or run the job. */
@@ -119,13 +121,20 @@ export class QueueHistory {
   }
 
   wasCancelled(place: { partition: number; offset: number }, sinceMs: number): void {
-    this.#job(place).promises.push({ sinceMs, dueMs: Infinity, why: "it was cancelled" });
+    this.#job(place).promises.push({ sinceMs, dueMs: Infinity, why: CANCELLED });
   }
 
   /** Records a confirmed release of a message that has attempts left. */
   wasReleased(delivery: Delivery, promise: { sinceMs: number; dueMs: number }): void {
     const why = `attempt ${delivery.attempt} was released until ${promise.dueMs.toFixed(0)} ms`;
     this.#job(delivery).promises.push({ ...promise, why });
+  }
+
+  /** Returns the violations of rule Q24. */
+  checkCancels(): string[] {
+    return [...this.#jobs].filter(([, { promises }]) =>
+      [ACCEPTED, CANCELLED].every((reason) => promises.some(({ why }) => why === reason))
+    ).map(([key]) => `both the cancel and an accept of job ${key} have succeeded`);
   }
 
   /** Returns the violations. Call it when the queue is empty and all dead letters are redriven. */

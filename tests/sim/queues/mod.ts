@@ -62,6 +62,8 @@ export class QueueLoad {
   readonly #running: Promise<void>[] = [];
   /** The index of the last command that the cluster has applied. */
   #index = 0;
+  /** Whether a node has run 0.8.0, which lacks rule Q24. */
+  #hadOldBuild = false;
   #isCalm = false;
   #isOver = false;
 
@@ -160,6 +162,9 @@ export class QueueLoad {
     call: (broker: Broker) => Promise<T>,
   ): Promise<T | null> {
     const { clock } = this.#deps;
+    this.#hadOldBuild ||= this.#deps.machines.some((each) =>
+      each.startedBuild.name === "lastRelease"
+    );
     if (node === null || isPaused) return null;
     const made = Promise.try(call, node.broker).catch((error) => {
       if (error instanceof TypeError || error.name === "AssertionError") {
@@ -209,12 +214,16 @@ export class QueueLoad {
     const action = random.chance(0.7) ? "cancel" : "run";
     const machine = random.pick(this.#deps.machines);
     this.history.deciding(job, action);
-    const isDone = await this.#callOn(
+    const decision = await this.#callOn(
       machine,
       ({ queues }) => queues.decide({ ...WORK, partition: job.partition }, job.offset, action),
     );
-    this.#deps.transcript.add("operator", `${action} ${job.partition}:${job.offset} → ${isDone}`);
-    if (isDone && action === "cancel") this.history.wasCancelled(job, this.#deps.clock.nowMs());
+    this.#deps.transcript.add(
+      "operator",
+      `${action} ${job.partition}:${job.offset} → ${decision?.outcome}`,
+    );
+    if (decision?.outcome !== "done" || action !== "cancel") return;
+    this.history.wasCancelled(job, this.#deps.clock.nowMs());
   }
 
   async #work(name: string, random: SeededRandom): Promise<void> {
@@ -323,7 +332,11 @@ export class QueueLoad {
     this.#isOver = true;
     await Promise.all(this.#running);
     const isKnown = (await reportOf(IDLE)).deadTotal === 1;
-    return [...this.history.check(), ...isKnown ? [] : ["the idle queue has forgotten its state"]];
+    return [
+      ...this.history.check(),
+      ...this.#hadOldBuild ? [] : this.history.checkCancels(),
+      ...isKnown ? [] : ["the idle queue has forgotten its state"],
+    ];
   }
 }
 

@@ -61,7 +61,10 @@ Deno.test("A queue without a dead-letter topic holds a message with an invalid w
   await wait(3000);
   assert.deepEqual(await take("a"), []);
   assert.match((await report()).problem!, /are on hold/);
-  assert.ok(await call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, 0, "release")));
+  const released = await call(({ queues }) =>
+    queues.decide({ ...QUEUE, partition: 0 }, 0, "release")
+  );
+  assert.equal(released.outcome, "done");
   assert.deepEqual([await take("a"), (await report()).problem], [[0], null]);
   finish();
 });

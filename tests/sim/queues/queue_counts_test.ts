@@ -56,11 +56,13 @@ Deno.test("An unread message of an aborted transaction can't be cancelled", asyn
   const cluster = await withQueue("cancel aborted");
   const { call, finish, report } = cluster;
   const cancel = (offset: number) =>
-    call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, "cancel"));
+    call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, "cancel")).then((
+      { outcome },
+    ) => outcome);
   await commit(cluster, 20);
   await abort(cluster, 3);
   await commit(cluster, 2);
-  assert.deepEqual([await cancel(22), await cancel(25)], [false, true]);
+  assert.deepEqual([await cancel(22), await cancel(25)], ["noSuchJob", "done"]);
   assert.equal((await report()).available, 21);
   finish();
 });

@@ -379,7 +379,9 @@ Deno.test("An operator can list, release and dead-letter the oldest pending mess
     "4 available",
   ]);
   const decide = (offset: number, action: "release" | "reject") =>
-    call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, action));
+    call(({ queues }) => queues.decide({ ...QUEUE, partition: 0 }, offset, action)).then((
+      { outcome },
+    ) => outcome === "done");
   assert.ok(await decide(0, "release") && await decide(2, "release") && await decide(3, "reject"));
   assert.deepEqual([await say("Ada", "accept", 0), await say("Ada", "renew", 1)], [false, true]);
   assert.deepEqual([await decide(3, "release"), await decide(5, "reject")], [false, false]);

@@ -410,25 +410,6 @@ export const QUEUE_ROUTES: readonly Route[] = [
   }, async ({ broker, params, query }) => (
     { jobs: await pendingJobs(broker, params, query.partition ?? null) }
   )),
-
-  route("POST /v1/topics/{topic}/queues/{queue}/jobs/{partition}/{offset}/{action}", {
-    id: "actOnJob",
-    summary: "Cancel, run, release or reject a pending job",
-    description:
-      "Requires no receipt. `cancel` drops a job that no worker holds. `run` ends its delay. `release` also revokes its lease. `reject` dead-letters it.",
-    params: QueueParams.extend({
-      partition: integer(0, PARTITION_MAX),
-      offset: integer(0, Number.MAX_SAFE_INTEGER),
-      action: z.enum(["cancel", "run", "release", "reject"]),
-    }),
-    headers: IfMatch,
-    response: noContent("The change is durable"),
-  }, async ({ broker, headers, params: { action, offset, ...target } }) => {
-    if (await broker.queues.decide({ ...target, ...conditionOf(headers) }, offset, action)) return;
-    const text =
-      `message ${offset} of ${target.topic}/${target.partition} is not pending in queue ${target.queue}: it is done, cancelled or dead-lettered, or doesn't exist`;
-    throw new HttpError(409, "leaseLost", text);
-  }),
 ];
 
 async function pendingJobs(
