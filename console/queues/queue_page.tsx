@@ -9,9 +9,9 @@ import { useContext, useMemo, useState } from "preact/hooks";
 import {
   apiPath,
   HistoryContext,
+  type JobPage,
+  type ListedJob,
   mayWork,
-  type PendingMessage,
-  type PendingMessages,
   type QueueDetails,
   type QueueHistory,
   type TransactionList,
@@ -53,7 +53,7 @@ const LINES = [
 
 /** The message and action of the open dialog. */
 interface Choice {
-  readonly job: PendingMessage;
+  readonly job: ListedJob;
   readonly action: "cancel" | "release" | "reject";
 }
 
@@ -62,7 +62,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
   const isWorker = mayWork(useMay(), { name, topic });
   const path = ["topics", topic, "queues", name];
   const polled = usePolled<QueueDetails>(apiPath(path), REFRESH_MS);
-  const pendingMessages = usePolled<PendingMessages>(
+  const pendingMessages = usePolled<JobPage>(
     isWorker ? apiPath([...path, "jobs"]) : null,
     REFRESH_MS,
   );
@@ -176,13 +176,13 @@ const WORKER_COLUMNS: readonly Column<QueueDetails["workers"][number]>[] = [
   ["In flight", ({ acquired }) => count(acquired), "number"],
 ];
 
-function jobColumns(topic: string, choose: (choice: Choice) => void): Column<PendingMessage>[] {
-  const link = (job: PendingMessage) => (
+function jobColumns(topic: string, choose: (choice: Choice) => void): Column<ListedJob>[] {
+  const link = (job: ListedJob) => (
     <a href={linkToMessage(topic, job)}>{job.partition}/{job.offset}</a>
   );
-  const stateOf = ({ dueTime, state, worker }: PendingMessage) =>
+  const stateOf = ({ dueTime, state, worker }: ListedJob) =>
     dueTime !== null ? `due ${ago(dueTime)}` : worker ? `acquired by ${worker}` : state;
-  const actions = (job: PendingMessage) => (
+  const actions = (job: ListedJob) => (
     <>
       {job.state !== "available" && (
         <button
@@ -207,7 +207,7 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
     ["Message", link],
     ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
     ["State", stateOf],
-    ["Failed attempts", ({ attempts }) => count(attempts), "number"],
+    ["Failed attempts", ({ attempts }) => count(attempts ?? 0), "number"],
     ["Produced", ({ timestamp }) => ago(timestamp), "quiet"],
     ["Action", actions],
   ];
@@ -216,7 +216,7 @@ function jobColumns(topic: string, choose: (choice: Choice) => void): Column<Pen
 function JobDialog(
   { jobs, onClose, queue, selected }: {
     selected: Choice;
-    jobs: readonly PendingMessage[];
+    jobs: readonly ListedJob[];
     queue: QueueDetails;
     onClose: () => void;
   },

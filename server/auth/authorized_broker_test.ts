@@ -177,7 +177,7 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
       "reset",
       "redriveMessages",
       "settings",
-      "unfinished",
+      "jobStates",
     ]
       .map((name) => [`queues.${name}`, [QUEUE]]),
   ),

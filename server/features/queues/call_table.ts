@@ -93,8 +93,8 @@ const OPERATOR_CALLS: CallTable<Calls<OperatorCalls>> = {
       !isDryRun &&
       lineOf("reset queue", name, { partition: partition ?? "all", to: JSON.stringify(to) }),
   },
-  unfinished: {
-    run: async ({ acls, api }, name, index) => await api.unfinished(asWorker(acls, name), index),
+  jobStates: {
+    run: async ({ acls, api }, name, request) => await api.jobStates(asWorker(acls, name), request),
     cost: FREE,
   },
   decide: {
@@ -129,6 +129,8 @@ const OPERATOR_CALLS: CallTable<Calls<OperatorCalls>> = {
       // ⛔ A dead letter outlives the original message, so `read` on the source topic doesn't
       // authorize the preview.
       if (acls.may("read", "topic", page.topic)) return page;
+      // A match would reveal the key.
+      if (options.isKey !== undefined && page.topic !== "") acls.topic("read", page.topic);
       return { ...page, deadLetters: page.deadLetters.map((each) => ({ ...each, preview: null })) };
     },
     cost: FREE,

@@ -127,14 +127,14 @@ export class DelayListReader {
     this.#onChange = options.onChange;
   }
 
-  /** Starts a search for a message. `key` has its offset, and its probable due time. */
-  newSearch(key: ListKey): ListSearch {
+  /** Starts a search for messages. See {@link ListSearch}. */
+  newSearch(keys: readonly ListKey[]): ListSearch {
     const { scheduler } = this.#partition.deps.clock;
     const read = async (list: StoredList, part: number) => {
       if (scheduler.isTimeUp) await scheduler.next("request");
       return await this.#read(list, part);
     };
-    return new ListSearch(this.#state.stored, { key, read });
+    return new ListSearch(this.#state, { keys, read });
   }
 
   /** Takes a message out of the lists in which a search has found it. */

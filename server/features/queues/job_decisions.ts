@@ -8,24 +8,26 @@
 import {
   type Expecting,
   OffsetOutOfRangeError,
+  READ_BYTES_MAX,
   RejectedError,
   requireExpected,
-  versionOf,
 } from "../../common/mod.ts";
 import { type QueueInfo, requireFormat } from "../../metadata/mod.ts";
 import { deliverAfterOf } from "./control_headers.ts";
-import type { DelayListReader } from "./delay_list_reader.ts";
+import { type InspectedQueue, jobVersionOf, runOf, statusOf } from "./job_states.ts";
 import type { LedPartition } from "./led_partition.ts";
 import type { QueueDeps } from "./queue_deps.ts";
-import type { JobDecision, LeaderDecision, PendingMessage } from "./queue_messages.ts";
+import type { JobDecision, LeaderDecision } from "./queue_messages.ts";
 import { readMessage } from "./queue_reads.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
 import type { QueueSettings } from "./queue_settings.ts";
-import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, JobRequest, Run } from "./queue_types.ts";
 
 /** Maximum number of decisions on messages that the queue hasn't read yet. */
 export const AHEAD_MAX = 4000;
+
+/** Maximum number of reads to reach a message that is to be rejected. */
+const READS_MAX = 4;
 
 /** An isolated leader may deliver for this long after its successor starts, in milliseconds. */
 const DEPOSED_MS_MAX = 2000;
@@ -38,32 +40,12 @@ export interface Takeover {
   readonly sealedMs: number;
 }
 
-type JobState = Pick<PendingMessage, "attempts" | "state" | "worker">;
-
 /** One queue in one partition. */
-interface DecidingQueue {
-  readonly info: Pick<QueueInfo, "createdMs" | "id">;
+export interface DecidingQueue extends InspectedQueue {
+  readonly info: Pick<QueueInfo, "createdMs" | "id" | "name">;
   readonly takeover: Takeover;
-  readonly partition: LedPartition<Pick<QueueDeps, "metadata" | "routes">>;
-  readonly state: QueueState;
-  readonly lists: DelayListReader;
+  readonly partition: LedPartition<Pick<QueueDeps, "metadata" | "reads" | "routes">>;
   readonly policy: QueueSettings;
-  /** Expires leases, and returns the time. */
-  readonly update: () => CurrentTime;
-}
-
-/** Returns the state of a run's messages, as operators see it. */
-export function jobStateOf(
-  { attempts, dateMs, lease }: Run,
-  at: Pick<CurrentTime, "dateMs">,
-): JobState {
-  const waiting = dateMs > at.dateMs ? "delayed" : "available";
-  return { attempts, state: lease === null ? waiting : "acquired", worker: lease?.worker ?? null };
-}
-
-/** A job's identity is the id of its queue. */
-export function jobVersionOf(queueId: number, { attempts, state, worker }: JobState): string {
-  return versionOf(queueId, state, attempts, worker);
 }
 
 /**
@@ -93,23 +75,18 @@ export async function decideOnJob(
       decision,
       "the job or its queue",
       // Without a job, only the queue's identity can match.
-      () => run === null ? `${id}` : jobVersionOf(id, jobStateOf(run, at)),
+      () => run === null ? `${id}` : jobVersionOf(id, statusOf(run, at)),
     );
   const requireDecisions = (name: string) =>
     requireFormat(partition.deps.metadata.state, { name, format: DECISIONS_FORMAT });
   const dueMs = state.runAt(offset) === undefined ? await dueTimeOf(queue, offset) : 0;
-  const search = lists.newSearch({ dateMs: dueMs ?? 0, first: offset });
+  const search = lists.newSearch([{ dateMs: dueMs ?? 0, first: offset }]);
   // The message may move between the runs and the lists during each read.
-  while (state.runAt(offset) === undefined && search.isOpen()) await search.step();
+  while (search.isOpen()) await search.step();
   const at = queue.update();
-  if (state.runAt(offset) === undefined && search.isOpen()) {
-    return await decideOnJob(queue, decision);
-  }
-  const found = search.found();
-  const unread = offset >= state.stored.next && dueMs !== null && !state.isCancelled(offset)
-    ? { first: offset, end: offset + 1, attempts: 0, dateMs: dueMs, lease: null, cause: null }
-    : null;
-  const run = state.runAt(offset) ?? found[0]?.run ?? unread;
+  if (search.isOpen()) return await decideOnJob(queue, decision);
+  const found = search.found(offset);
+  const run = runOf(state, search, { offset, dueMs });
   requireState(run?.cause === null ? run : null, at);
   if (run === null) return whyNotPending(queue, { offset, exists: dueMs !== null });
   if (run.cause !== null) return { outcome: "deadLettered" };
@@ -120,7 +97,7 @@ export async function decideOnJob(
     outcome: "done",
     mayHaveRun: mayHaveRun(queue, { ...run, first: offset }),
   } as const;
-  if (run === unread) {
+  if (state.runAt(offset) === undefined && found.length === 0) {
     requireDecisions("a decision on a job that the queue hasn't reached");
     if (action === "reject") {
       throw new RejectedError("the queue hasn't reached this job, so it can't fail yet: cancel it");
@@ -141,6 +118,35 @@ export async function decideOnJob(
   }
   state.decide(offset, action, { at, policy });
   return done;
+}
+
+/**
+ * Adds the unread messages up to `offset` to the runs, if they fit, because only a message in the
+ * runs can fail. Workers receive them as usual.
+ */
+export async function readAheadTo(
+  { info, partition, policy: { isUncommitted }, state }: DecidingQueue,
+  offset: number,
+): Promise<void> {
+  const end = offset + 1;
+  for (let reads = 0; reads < READS_MAX; reads++) {
+    const { next: first } = state.stored;
+    if (end <= first || end - first > state.capacity) return;
+    if (end > partition.readableRange({ isUncommitted }).end) return;
+    const { dateMs } = partition.now();
+    const range = { first, end, queue: info.name, bytesMax: READ_BYTES_MAX, dateMs };
+    const request = { ...range, aheadEnd: end, hasBatch: false, isUncommitted };
+    // Reference records only inside the callback. A local variable would retain a large message
+    // during the next read.
+    const isAdded = await partition.deps.reads.read(state, partition.name, request).then((read) => {
+      read.release();
+      if (read.unreadable.length > 0) return false; // a take request counts these as lost
+      if (read.invalid.length > 0) return false; // a take request reports these
+      state.pass(read);
+      return true;
+    });
+    if (!isAdded) return;
+  }
 }
 
 /** A take writes nothing, so no leader knows which due messages its predecessor has delivered. */

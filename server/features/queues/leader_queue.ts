@@ -35,16 +35,16 @@ import { ExpiringJobs } from "./expiring_jobs.ts";
 import { GapScanner } from "./gap_scanner.ts";
 import { DelayListReader, type ListPartition } from "./delay_list_reader.ts";
 import type { QueueDeps } from "./queue_deps.ts";
-import { pendingMessages } from "./pending_messages.ts";
 import {
   type AcquiredMessages,
   type AcquireRequest,
   BLOCKED_REASONS,
   type DeadLetterPosition,
+  type JobLookup,
   type LeaderDecision,
+  type LeaderStatuses,
   type PartitionQueueReport,
   type PartitionRedrive,
-  type PendingMessage,
   type RedriveOutcome,
   type RedriveResult,
   type ResetOptions,
@@ -67,7 +67,8 @@ import {
 import type { CurrentTime, JobRequest, Run } from "./queue_types.ts";
 import { pendingCountOf, Redrive } from "./redrive.ts";
 import { SpanAllowance } from "./span_memory.ts";
-import { decideOnJob, type Takeover } from "./job_decisions.ts";
+import { decideOnJob, type DecidingQueue, readAheadTo, type Takeover } from "./job_decisions.ts";
+import { lookUpJobs } from "./job_states.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
 
 /** Maximum number of reads per take request, so that other requests aren't starved. */
@@ -108,6 +109,8 @@ export interface QueueHost extends ListPartition<QueueDeps> {
   /** The difference between local time and cluster time, in milliseconds. */
   readonly skewMs: number;
   readonly takeover: Takeover;
+  /** Like `commit()`, but writes nothing if all changes are committed. */
+  flush(): Promise<void>;
 }
 
 /**
@@ -397,34 +400,34 @@ export class LeaderQueue {
     await this.#partition.commit();
   }
 
-  /** Returns a sample of the pending messages. See `pending_messages.ts`. */
-  async unfinished(): Promise<PendingMessage[]> {
-    this.#update();
-    const messages = await pendingMessages(this.#partition, {
-      queue: this.#info.name,
+  /** Returns the states of jobs. Resolves when no failover can undo their acknowledgements. */
+  async jobStates(lookup: JobLookup): Promise<LeaderStatuses> {
+    const statuses = await lookUpJobs(this.#forOperator(), lookup);
+    await this.#partition.flush();
+    return statuses;
+  }
+
+  #forOperator(): DecidingQueue {
+    return {
+      info: this.#info,
+      takeover: this.#partition.takeover,
+      partition: this.#partition,
       state: this.#state,
-      isUncommitted: this.#settings.isUncommitted,
-    });
-    this.#onRunsChanged(this.#partition.now());
-    return messages;
+      lists: this.lists,
+      policy: this.#settings,
+      update: () => this.#update().at,
+    };
   }
 
   /** Applies an operator's decision. Resolves when it is committed. */
   async decide(offset: number, action: JobRequest, options?: Expecting): Promise<LeaderDecision> {
-    // Only a message in the runs can fail. The operator may have listed it on a previous leader.
-    if (action === "reject" && offset >= this.#state.stored.next) await this.unfinished();
-    const decision = await decideOnJob(
-      {
-        info: this.#info,
-        takeover: this.#partition.takeover,
-        partition: this.#partition,
-        state: this.#state,
-        lists: this.lists,
-        policy: this.#settings,
-        update: () => this.#update().at,
-      },
-      { expected: options?.expected, offset, action },
-    );
+    if (action === "reject" && offset >= this.#state.stored.next) {
+      this.#update();
+      await readAheadTo(this.#forOperator(), offset);
+      this.#onRunsChanged(this.#partition.now());
+    }
+    const expected = options?.expected;
+    const decision = await decideOnJob(this.#forOperator(), { expected, offset, action });
     this.#onRunsChanged(this.#partition.now());
     // ⛔ Also if nothing has changed. This may be the retry of a decision that isn't committed yet.
     await this.#partition.commit();

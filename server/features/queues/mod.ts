@@ -20,7 +20,7 @@
  *   `redrive.ts` and `queue_redrive.ts` redrive them.
  * - Memory limits: `pending_message_memory.ts` and `span_memory.ts`.
  * - Administration: `queue_start.ts`, `queue_seek.ts`, `queue_settings.ts`, `queue_reports.ts`,
- *   `queue_metrics.ts`, `pending_messages.ts` and `job_decisions.ts`.
+ *   `queue_metrics.ts`, `job_states.ts`, `job_lookups.ts` and `job_decisions.ts`.
  *
  * Uses `metadata`, `controller`, `quotas`, `records`, `replication` and `rpc`.
  *
@@ -29,6 +29,8 @@
 
 export { DECISIONS_FORMAT } from "./queue_record.ts";
 export { requireNotRunning } from "./job_decisions.ts";
+export { jobMessageOf } from "./job_lookups.ts";
+export { previewOf } from "./pending_dead_letters.ts";
 export { FREE_CLOSES_MAX } from "./delivery.ts";
 export * from "./pending_message_memory.ts";
 export * from "./queue_messages.ts";

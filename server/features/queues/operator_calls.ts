@@ -4,18 +4,24 @@
  * @module
  */
 
-import { type PartitionOffsets, sameIdentity, TopicRecreatedError } from "../../common/mod.ts";
+import {
+  type PartitionOffsets,
+  sameIdentity,
+  TopicRecreatedError,
+  UnknownQueueError,
+} from "../../common/mod.ts";
 import { partitionName, type QueueInfo, requireFormat } from "../../metadata/mod.ts";
 import {
+  type DeadLetterQuery,
   type DeadLetterSearch,
-  hasDeadLetter,
+  deadLettersOf,
   listPendingDeadLetters,
   partitionOfDeadLetter,
   type PendingDeadLetters,
 } from "./pending_dead_letters.ts";
 import type {
   JobDecision,
-  PendingMessage,
+  JobStatuses,
   RedriveOptions,
   RedriveOutcome,
   RedriveResult,
@@ -25,18 +31,24 @@ import { purgeQueue, type SeekOptions, seekQueue, sumOver } from "./queue_resets
 import { requireReports, type SeekChange } from "./queue_seek.ts";
 import { GROUP_SETTINGS } from "./queue_settings.ts";
 import { redriveQueue } from "./queue_redrive.ts";
-import { jobVersionOf } from "./job_decisions.ts";
+import { initialStatuses, withDeadLetters, withoutForeignCopies } from "./job_lookups.ts";
+import { jobVersionOf } from "./job_states.ts";
 import type { JobRequest } from "./queue_types.ts";
 import { DECISIONS_FORMAT } from "./queue_record.ts";
-import type { JobTarget, QueueName, QueuePartition, QueuesDeps, Versioned } from "./queue_api.ts";
+import type {
+  JobStatesRequest,
+  JobStatesResult,
+  JobTarget,
+  QueueName,
+  QueuePartition,
+  QueuesDeps,
+} from "./queue_api.ts";
 import type { QueueCatalog } from "./queue_catalog.ts";
 import { Backoff, sleep } from "../../../world/mod.ts";
 
 /** Maximum wait of an operation for the reports of all partitions, in milliseconds. */
 const ROTATION_WAIT_MS = 1000;
 const BACKOFF = new Backoff({ minMs: 2, maxMs: 250 });
-/** Maximum number of partitions in one listing of pending messages. */
-const LISTED_PARTITIONS_MAX = 4;
 
 /** The operators' part of the queue API. */
 export class OperatorCalls {
@@ -121,11 +133,11 @@ export class OperatorCalls {
     }]);
   }
 
-  async deadLetters(name: QueueName, { from }: { from: number }): Promise<PendingDeadLetters> {
+  async deadLetters(name: QueueName, query: DeadLetterQuery): Promise<PendingDeadLetters> {
     const search = await this.#deadLetterSearchOf(name);
     const report = await this.#reportOf(name);
     requireReports(report, null);
-    const page = await listPendingDeadLetters(this.#deps.routes, { ...search, report, from });
+    const page = await listPendingDeadLetters(this.#deps.routes, { ...search, ...query, report });
     const ranges = report.partitions.flatMap(({ deadLetterRanges }) => deadLetterRanges);
     const earlier = new Set(ranges.map(({ topic }) => topic).filter((each) => each !== page.topic));
     return { ...page, ...earlier.size > 0 && { earlierTopics: [...earlier] } };
@@ -170,22 +182,37 @@ export class OperatorCalls {
     }
   }
 
-  async unfinished(
-    name: QueueName,
-    partition: number | null,
-  ): Promise<Versioned<PendingMessage>[]> {
-    const { id, partitions } = await this.#reportOf(name);
-    const targets = partitions
-      .filter((each) => each.partition === (partition ?? each.partition))
-      .filter(({ delayed, acquired, available }) => available + delayed + acquired > 0)
-      .slice(0, LISTED_PARTITIONS_MAX)
-      .map(({ partition }) =>
-        this.#catalog.change({ ...name, partition }, this.#catalog.rpc.unfinished, [])
-      );
-    return (await Promise.all(targets)).flat().map((job) => ({
-      ...job,
-      version: jobVersionOf(id, job),
+  async jobStates(name: QueueName, request: JobStatesRequest): Promise<JobStatesResult> {
+    const { dates, routes } = this.#deps;
+    const catalog = this.#catalog;
+    await routes.refresh("the queue may have been created or deleted");
+    const { topic } = await routes.mustFindPartition(name.topic);
+    if (request.topicId !== routes.topicIds.of(topic)) throw new TopicRecreatedError(name.topic);
+    const queue = catalog.find(name);
+    const rejection = queue ? null : catalog.rejectionOf(name, { isShareGroup: false });
+    if (rejection !== null) throw new UnknownQueueError(rejection);
+    const settings = catalog.settings(name, { isShareGroup: false });
+    const lookUp = async (
+      { from, messages: all, partition }: JobStatesRequest["lookups"][number],
+    ): Promise<JobStatuses> => {
+      const source = partitionName(name.topic, partition);
+      const lookup = { from, messages: await withoutForeignCopies(routes, source, all) };
+      if (queue === undefined) {
+        const dateMs = Math.floor(dates().earliestMs);
+        const fromMs = settings.fromMs(dateMs);
+        return await initialStatuses(routes, source, { ...lookup, dateMs, fromMs });
+      }
+      const pinned = { ...name, partition, expected: [`${queue.id}`] };
+      const statuses = await catalog.change(pinned, catalog.rpc.jobStates, [lookup]);
+      if (!request.searchesDeadLetters) return statuses;
+      const search = { queue, quotaOwner: name.owner ?? "" };
+      return await withDeadLetters(routes, search, { ...statuses, partition });
+    };
+    const partitions = (await Promise.all(request.lookups.map(lookUp))).map((each) => ({
+      jobs: each.jobs.map((job) => ({ ...job, version: jobVersionOf(queue?.id ?? 0, job) })),
+      nextPending: each.nextPending,
     }));
+    return { queueExists: queue !== undefined, isUncommitted: settings.isUncommitted, partitions };
   }
 
   async decide(target: JobTarget, offset: number, action: JobRequest): Promise<JobDecision> {
@@ -207,12 +234,10 @@ export class OperatorCalls {
       return response.result ? { outcome: "done", mayHaveRun: true } : { outcome: "notPending" };
     }
     const { deadLetterRanges: ranges = [], ...decision } = response.decision;
-    const isDead = await hasDeadLetter(
-      routes,
-      { queue, quotaOwner },
-      { partition, offset, ranges },
-    );
-    return isDead === false ? decision : { outcome: isDead ? "deadLettered" : "notPending" };
+    const jobs = { partition, offsets: [offset], ranges };
+    const { attempts, isComplete } = await deadLettersOf(routes, { queue, quotaOwner }, jobs);
+    if (attempts.has(offset)) return { outcome: "deadLettered" };
+    return isComplete ? decision : { outcome: "notPending" };
   }
 
   /** Creates a missing queue as its first worker would, because a job exists before that worker. */

@@ -407,6 +407,10 @@ export class PartitionQueues implements QueueHost {
     throw new OutcomeUnknownError(`timed out persisting the queue state of ${this.name}`);
   }
 
+  async flush(): Promise<void> {
+    if (this.#isWriting || this.#nextWrite !== null) await this.commit();
+  }
+
   /** Commits the state to the open segment, if it is loaded. Throws like {@link commit}. */
   async saveLoaded(): Promise<void> {
     if (this.#states !== null) await this.commit();

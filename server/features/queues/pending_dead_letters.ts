@@ -9,7 +9,6 @@ import { logStartOffsetOf, type QueueInfo } from "../../metadata/mod.ts";
 import { findHighWatermark, type Routes } from "../../controller/mod.ts";
 import { findDeadLetters, type FoundDeadLetter } from "./dead_letters.ts";
 import { withDeadLetterMemory } from "./dead_letter_reads.ts";
-import { previewOf } from "./pending_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
 import type { DeadLetterRange } from "./queue_state.ts";
 import { isPending } from "./redrive.ts";
@@ -21,6 +20,9 @@ const PAGE_DEAD_LETTERS_MAX = 50;
  * queues.
  */
 const PAGE_READS_MAX = 16;
+/** Maximum size of a value preview, in bytes. */
+const PREVIEW_BYTES = 200;
+const DECODER = new TextDecoder();
 
 /** A dead letter that has not been redriven. */
 export interface PendingDeadLetter extends Omit<FoundDeadLetter, "copy"> {
@@ -48,15 +50,22 @@ export interface DeadLetterSearch {
   readonly quotaOwner: string;
 }
 
+/** Selects a page of dead letters. */
+export interface DeadLetterQuery {
+  /** An offset of the dead-letter topic. */
+  readonly from: number;
+  /** Selects dead letters by their keys. Default: all. */
+  readonly isKey?: ((key: Uint8Array | null) => boolean) | undefined;
+}
+
 /**
  * Reads one page, starting at offset `from` of the dead-letter topic. `report` identifies the
  * pending dead letters.
  */
 export async function listPendingDeadLetters(
   routes: Routes,
-  { from, quotaOwner, queue, report, topic }: DeadLetterSearch & {
+  { from, isKey, quotaOwner, queue, report, topic }: DeadLetterSearch & DeadLetterQuery & {
     report: QueueReport;
-    from: number;
   },
 ): Promise<PendingDeadLetters> {
   const byPartition = new Map(
@@ -70,7 +79,7 @@ export async function listPendingDeadLetters(
   const deadLetters: PendingDeadLetter[] = [];
   let offset = Math.max(from, oldest, range.first);
   for (let count = 0; count < PAGE_READS_MAX && offset < range.end; count++) {
-    const found = await readDeadLetters(routes, { quotaOwner, queue, topic, offset });
+    const found = await readDeadLetters(routes, { isKey, quotaOwner, queue, topic, offset });
     for (const deadLetter of found.deadLetters) {
       const pending = byPartition.get(deadLetter.partition);
       if (pending === undefined || !isPending(pending, deadLetter.deadLetterOffset)) continue;
@@ -99,40 +108,54 @@ export async function partitionOfDeadLetter(
 }
 
 /**
- * Returns whether one of a partition's `ranges` has a pending dead letter of the message, or `null`
- * if they are too long to search.
+ * Searches a partition's `ranges` for the pending dead letters of messages. Returns their attempts
+ * by offset. `isComplete` is false if the ranges are too long to search for the other messages.
  */
-export async function hasDeadLetter(
+export async function deadLettersOf(
   routes: Routes,
   search: Omit<DeadLetterSearch, "topic">,
-  job: { partition: number; offset: number; ranges: readonly DeadLetterRange[] },
-): Promise<boolean | null> {
+  jobs: { partition: number; offsets: readonly number[]; ranges: readonly DeadLetterRange[] },
+): Promise<{ attempts: Map<number, number>; isComplete: boolean }> {
+  const attempts = new Map<number, number>();
+  const missing = new Set(jobs.offsets);
   let reads = 0;
-  for (const pending of job.ranges) {
+  for (const pending of missing.size > 0 ? jobs.ranges : []) {
     const { from, topic } = pending;
     const range = await rangeOf(routes, topic) ?? { first: 0, end: 0 };
-    const isWanted = ({ deadLetterOffset, offset, partition }: PendingDeadLetter) =>
-      partition === job.partition && offset === job.offset && isPending(pending, deadLetterOffset);
-    for (let offset = Math.max(from, range.first); offset < range.end;) {
-      if (++reads > PAGE_READS_MAX) return null;
+    for (let offset = Math.max(from, range.first); offset < range.end && missing.size > 0;) {
+      if (++reads > PAGE_READS_MAX) return { attempts, isComplete: false };
       const found = await readDeadLetters(routes, { ...search, topic, offset });
-      if (found.deadLetters.some(isWanted)) return true;
+      for (const each of found.deadLetters) {
+        if (each.partition !== jobs.partition || !isPending(pending, each.deadLetterOffset)) {
+          continue;
+        }
+        if (missing.delete(each.offset)) attempts.set(each.offset, each.attempts);
+      }
       offset = found.end;
     }
   }
-  return false;
+  return { attempts, isComplete: true };
+}
+
+/** Returns a prefix of the value, decoded as UTF-8. */
+export function previewOf(value: Uint8Array | null): string | null {
+  return value && DECODER.decode(value.subarray(0, PREVIEW_BYTES));
 }
 
 /** Reads dead letters. The result doesn't reference the read buffers. */
 export function readDeadLetters(
   routes: Routes,
-  { quotaOwner, queue, ...query }: DeadLetterSearch & { offset: number; count?: number },
+  { isKey, quotaOwner, queue, ...query }: DeadLetterSearch & Pick<DeadLetterQuery, "isKey"> & {
+    offset: number;
+    count?: number;
+  },
 ): Promise<{ deadLetters: PendingDeadLetter[]; end: number }> {
   return withDeadLetterMemory(routes, {
     quotaOwner,
     step: async (reads) => {
       const { end, deadLetters } = await findDeadLetters(reads, { queue, index: null }, query);
-      const previews = deadLetters.map(({ copy, ...deadLetter }) => ({
+      const wanted = deadLetters.filter(({ copy }) => isKey?.(copy?.key ?? null) ?? true);
+      const previews = wanted.map(({ copy, ...deadLetter }) => ({
         ...deadLetter,
         preview: previewOf(copy?.value ?? null),
       }));

@@ -11,12 +11,14 @@ import type { ForwardedTakes } from "./forwarded_takes.ts";
 import type { LeaderQueues } from "./leader_queues.ts";
 import type { MemberIsolation } from "./member_isolation.ts";
 import type { QueueDeps } from "./queue_deps.ts";
-import type { PendingDeadLetters } from "./pending_dead_letters.ts";
+import type { DeadLetterQuery, PendingDeadLetters } from "./pending_dead_letters.ts";
 import type {
   AcquiredMessages,
   AcquireRequest,
   JobDecision,
-  PendingMessage,
+  JobLookup,
+  JobStatus,
+  JobStatuses,
   RedriveOptions,
   RedriveOutcome,
   RedriveResult,
@@ -55,6 +57,23 @@ export interface QueuePartition extends QueueName {
 /** The partition of a job. With `topicId`, a re-created topic throws `TopicRecreatedError`. */
 export interface JobTarget extends QueuePartition {
   readonly topicId?: string | undefined;
+}
+
+/** A request for the states of jobs. A re-created topic throws `TopicRecreatedError`. */
+export interface JobStatesRequest {
+  readonly topicId: string;
+  readonly lookups: readonly (JobLookup & { readonly partition: number })[];
+  /** Whether to search the dead letters, to tell `deadLettered` from `finished`. */
+  readonly searchesDeadLetters: boolean;
+}
+
+/** The response to a {@link JobStatesRequest}. */
+export interface JobStatesResult {
+  readonly queueExists: boolean;
+  /** Whether the queue also delivers the messages of open and aborted transactions. */
+  readonly isUncommitted: boolean;
+  /** One element for each lookup. */
+  readonly partitions: readonly JobStatuses<Versioned<JobStatus>>[];
 }
 
 /**
@@ -162,7 +181,7 @@ export interface QueueApi {
    */
   acceptLoss(name: QueueName): Promise<number>;
   /** Returns a page of pending dead letters, starting at offset `from` of the dead-letter topic. */
-  deadLetters(name: QueueName, options: { from: number }): Promise<PendingDeadLetters>;
+  deadLetters(name: QueueName, query: DeadLetterQuery): Promise<PendingDeadLetters>;
   /**
    * Drops all available and delayed messages, and returns their number. Acquired messages
    * are not affected. With `shown`, neither are other partitions and later offsets.
@@ -177,10 +196,10 @@ export interface QueueApi {
    */
   seek(name: QueueName, options: SeekOptions): Promise<SeekChange[]>;
   /**
-   * Lists the first available, delayed and acquired messages of one partition, or of the first few
-   * that have any.
+   * Returns the states of messages that the caller has read. For a queue that {@link take} would
+   * create, it returns the states with which that queue would start.
    */
-  unfinished(name: QueueName, partition: number | null): Promise<Versioned<PendingMessage>[]>;
+  jobStates(name: QueueName, request: JobStatesRequest): Promise<JobStatesResult>;
   /**
    * Releases or rejects a pending message regardless of its lease, or cancels one that has none.
    * It creates a missing queue like {@link take}. `expected` refers to the message.

@@ -87,20 +87,52 @@ export interface RedriveResult {
  */
 export type RedriveOutcome = "done" | "deleted" | "unknown";
 
-/** A message that has not been accepted or dead-lettered yet. */
-export interface PendingMessage {
-  readonly partition: number;
+/** The states of a job that may still be delivered. */
+export const PENDING_STATES = ["available", "delayed", "acquired"] as const;
+/** The states that a listing can select. */
+export const JOB_STATES = [...PENDING_STATES, "finished", "cancelled", "deadLettered"] as const;
+
+/** The state of one job. */
+export interface JobStatus {
   readonly offset: number;
-  readonly state: "available" | "delayed" | "acquired";
-  /** Number of completed delivery attempts. */
-  readonly attempts: number;
-  /** Due time of a delayed message, in milliseconds since the Unix epoch. */
+  /** `notPending`: finished or dead-lettered. The dead letters are too many to search. */
+  readonly state: typeof JOB_STATES[number] | "notPending";
+  /** Number of completed delivery attempts, or `null` if the queue no longer has it. */
+  readonly attempts: number | null;
+  /** Due time of a delayed job, in milliseconds since the Unix epoch. */
   readonly dueMs: number | null;
-  /** The worker that has acquired the message, if any. */
+  /** The worker that has acquired the job, if any. */
   readonly worker: string | null;
-  readonly timestampMs: number;
-  /** A prefix of the message value. */
-  readonly preview: string | null;
+}
+
+/** What a message's headers say about its job. `jobMessageOf()` returns it. */
+export interface JobMessage {
+  readonly offset: number;
+  /** The time in `walrus-deliver-after`, or 0. */
+  readonly dueMs: number;
+  /** Whether `__dlq.queue` names another queue. */
+  readonly namesOtherQueue: boolean;
+}
+
+/** A request for the states of one partition's jobs. */
+export interface JobLookup {
+  /** By ascending offset. */
+  readonly messages: readonly JobMessage[];
+  /** The offset at which the caller continues to read. */
+  readonly from: number;
+}
+
+/** The response to a {@link JobLookup}. */
+export interface JobStatuses<Status = JobStatus> {
+  /** Omits the messages that were deleted in the meantime. */
+  readonly jobs: readonly Status[];
+  /** No job from the request's `from` up to this offset is pending. */
+  readonly nextPending: number;
+}
+
+/** A leader's {@link JobStatuses}. A `notPending` job is dead-lettered if a range has it. */
+export interface LeaderStatuses extends JobStatuses {
+  readonly deadLetterRanges: readonly DeadLetterRange[];
 }
 
 /** What a decision on a job has done, or why it has changed nothing. */

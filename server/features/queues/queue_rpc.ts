@@ -55,7 +55,7 @@ export const QUEUE_RPC = defineService("queues", {
   reset: changeRpc<"reset">(),
   redriveMessages: changeRpc<"redriveMessages">(),
   redriveSingle: changeRpc<"redriveSingle">(),
-  unfinished: changeRpc<"unfinished">(),
+  jobStates: changeRpc<"jobStates">(),
   discardBefore: changeRpc<"discardBefore">(),
   acceptLoss: changeRpc<"acceptLoss">(),
 });
@@ -87,7 +87,7 @@ export function serveQueues(
     reset: (call) => leader.change(call, (queue) => queue.reset(...call.args)),
     redriveMessages: (call) => leader.change(call, (queue) => queue.redriveMessages(...call.args)),
     redriveSingle: (call) => leader.change(call, (queue) => queue.redriveSingle(...call.args)),
-    unfinished: (call) => leader.change(call, (queue) => queue.unfinished()),
+    jobStates: (call) => leader.change(call, (queue) => queue.jobStates(...call.args)),
     discardBefore: (call) => leader.change(call, (queue) => queue.discardBefore(...call.args)),
     acceptLoss: (call) => leader.change(call, (queue) => queue.acceptLoss()),
   });

@@ -17,6 +17,7 @@ export type * from "./routes/nodes.ts";
 export type * from "./routes/offsets.ts";
 export type * from "./common/problems.ts";
 export type * from "./routes/job_decisions.ts";
+export type * from "./routes/job_listing.ts";
 export type * from "./routes/queue_operations.ts";
 export type * from "./routes/queues.ts";
 export type * from "./routes/replication.ts";

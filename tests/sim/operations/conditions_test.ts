@@ -77,7 +77,13 @@ const KINDS: Record<string, Kind> = {
       }),
   },
   "job": {
-    versionOf: async ({ queues }) => (await queues.unfinished(QUEUE, 0))[0]!.version,
+    versionOf: async (broker) => {
+      const { topicId } = (await broker.describeTopic("t"))!;
+      const messages = [{ offset: 0, dueMs: 0, namesOtherQueue: false }];
+      const lookups = [{ partition: 0, from: 0, messages }];
+      const request = { topicId, lookups, searchesDeadLetters: false };
+      return (await broker.queues.jobStates(QUEUE, request)).partitions[0]!.jobs[0]!.version;
+    },
     change: ({ queues }, expected) => queues.decide({ ...JOB, expected }, 0, "release"),
   },
 };

@@ -17,6 +17,8 @@ import {
 import { crc32cByTables } from "../../../storage/mod.ts";
 import { sleep } from "../../../world/mod.ts";
 import { startedCluster } from "../directed_cluster.ts";
+import type { JobPage } from "../../../server/protocols/http/api.ts";
+import { sendHttp } from "../clients/http_client.ts";
 import { SimKafkaClient } from "../clients/kafka_client.ts";
 import type { Shape } from "../shape.ts";
 
@@ -106,6 +108,14 @@ export async function setUp(seed: string, settings = "", shape: Partial<Shape> =
       return (await call(({ queues }) =>
         queues.acknowledge({ ...QUEUE, partition: 0 }, said, options)
       ))[0];
+    },
+    /** Returns one page of jobs. `query` is that of the HTTP route. */
+    list: async (query = ""): Promise<JobPage> => {
+      const { host } = machines.find(({ isPaused, state }) => state === "up" && !isPaused)!;
+      const line = `GET /v1/topics/t/queues/q/jobs?${query}`;
+      const { json, status } = await clock.settle(sendHttp(cluster, { line }, host));
+      assert.equal(status, 200, json.detail);
+      return json;
     },
     report: async () => (await call(({ queues }) => queues.reports([QUEUE])))[0]!,
     configure: (name: string, value: string) =>

@@ -367,10 +367,10 @@ Deno.test("Closing a share session releases only the messages that it acquired",
 });
 
 Deno.test("An operator can list, release and dead-letter the oldest pending messages", async () => {
-  const { call, delay, finish, leader, report, say, take, wait } = await setUp("operator");
+  const { call, delay, finish, leader, list, report, say, take, wait } = await setUp("operator");
   await delay(0, 0, 60_000, 0, 0);
   assert.deepEqual(await take("Ada", 2), [0, 1]);
-  const jobs = await call(({ queues }) => queues.unfinished(QUEUE, null));
+  const { jobs } = await list();
   assert.deepEqual(jobs.map(({ preview, state, worker }) => `${preview} ${worker ?? state}`), [
     "0 Ada",
     "1 Ada",
@@ -393,7 +393,7 @@ Deno.test("An operator can list, release and dead-letter the oldest pending mess
   await wait(3000);
   const { deadLetters, workers } = await report();
   assert.deepEqual([deadLetters, workers], [1, [{ worker: "Ada", acquired: 1 }]]);
-  assert.deepEqual(await take("b"), [0, 2, 4]);
+  assert.deepEqual(await take("b"), [4, 0, 2], "the listing has left job 4 unread");
   finish();
 });
 

@@ -21,8 +21,8 @@ import { crc32 } from "node:zlib";
 import { murmur2 } from "../../../../wire/mod.ts";
 import type { EarlierCount } from "../../../metadata/mod.ts";
 
-/** The partition is the hash modulo the partition count. */
-const HASHES: readonly ((key: Uint8Array) => number)[] = [
+/** The usual partitioners. The partition is the hash modulo the partition count. */
+export const HASHES: readonly ((key: Uint8Array) => number)[] = [
   // Java, franz-go, KafkaJS, kafka-python and Walrus.
   (key) => murmur2(key) & 0x7fff_ffff,
   // librdkafka.

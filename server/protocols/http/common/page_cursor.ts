@@ -38,7 +38,11 @@ export function formatPageCursor({ isAllPartitions, places }: Selection, topicId
 }
 
 /** The inverse of {@link formatPageCursor}. @throws {HttpError | TopicRecreatedError} */
-export function parsePageCursor(text: string, topic: TopicDescription): Selection {
+export function parsePageCursor(
+  text: string,
+  topic: TopicDescription,
+  among?: readonly number[],
+): Selection {
   const [, list, topicId] = /^(\d{1,5}:\d{1,16}(?:,\d{1,5}:\d{1,16})*)@([\da-f-]+)$/.exec(text) ??
     [];
   const places: ReadOffsets = new Map(
@@ -53,7 +57,7 @@ export function parsePageCursor(text: string, topic: TopicDescription): Selectio
   if (topicId !== topic.topicId) throw new TopicRecreatedError(topic.name);
   const isAllPartitions = places.size > 1 || text.startsWith("00:");
   if (isAllPartitions) {
-    for (const partition of partitionsOf(topic, undefined)) {
+    for (const partition of partitionsOf(topic, { among })) {
       // A new partition is read from the start.
       if (!places.has(partition)) places.set(partition, 0);
     }
@@ -62,7 +66,10 @@ export function parsePageCursor(text: string, topic: TopicDescription): Selectio
 }
 
 /** Returns the partitions to read. @throws {HttpError} */
-function partitionsOf(topic: TopicDescription, partition: number | undefined): number[] {
+function partitionsOf(
+  topic: TopicDescription,
+  { among, partition }: StartQuery,
+): readonly number[] {
   const all = topic.partitions.map(({ index }) => index);
   if (partition !== undefined) {
     if (all.includes(partition)) return [partition];
@@ -71,7 +78,8 @@ function partitionsOf(topic: TopicDescription, partition: number | undefined): n
       `topic ${topic.name} has no partition ${partition}: expected 0 to ${lastPartition}`;
     throw new HttpError(404, "unknownTopic", detail);
   }
-  if (all.length <= MERGED_PARTITIONS_MAX) return all;
+  const wanted = among ?? all;
+  if (wanted.length <= MERGED_PARTITIONS_MAX) return wanted;
   throw new HttpError(
     400,
     "partitionRequired",
@@ -87,6 +95,8 @@ export interface StartQuery {
   readonly offset?: number | undefined;
   readonly partition?: number | undefined;
   readonly time?: string | undefined;
+  /** The partitions to read without `partition`. Default: all. */
+  readonly among?: readonly number[] | undefined;
 }
 
 /**
@@ -101,17 +111,17 @@ export interface StartQuery {
 export async function startOf(
   broker: Broker,
   topic: TopicDescription,
-  { after, before, offset, partition, time }: StartQuery,
+  { after, among, before, offset, partition, time }: StartQuery,
 ): Promise<Selection> {
   const cursor = after ?? before;
-  if (cursor !== undefined) return parsePageCursor(cursor, topic);
+  if (cursor !== undefined) return parsePageCursor(cursor, topic, among);
   const startOffsetOf = async (name: string) => {
     if (offset === 0) return await broker.logStartOffset(name);
     if (offset !== undefined) return offset;
     const found = time === undefined ? null : await broker.offsetForTime(name, timeMsOf(time));
     return found?.offset ?? (await broker.listOffsets(name, topic.topicId)).lastStableOffset;
   };
-  const places = partitionsOf(topic, partition).map(async (index) =>
+  const places = partitionsOf(topic, { among, partition }).map(async (index) =>
     [index, await startOffsetOf(partitionName(topic.name, index))] as const
   );
   return { places: new Map(await Promise.all(places)), isAllPartitions: partition === undefined };

@@ -11,7 +11,7 @@ import { READ_BYTES_MAX } from "../../../common/mod.ts";
 import { appendDepsOf, appendLines } from "../common/appends.ts";
 import { liveEvents } from "../common/live.ts";
 import { MessageWriter, objectWithList } from "../common/message_writer.ts";
-import { MergedReader } from "../../../features/search/merged_reader.ts";
+import { MergedReader, type ReaderOptions } from "../../../features/search/merged_reader.ts";
 import {
   filterOf,
   type FilterQuery,
@@ -99,7 +99,7 @@ const optionalTime = z.string().max(40).refine(
 ).optional();
 
 /** A query parameter that may be repeated. */
-function conditions(
+export function conditions(
   isValid: (text: string) => boolean,
   expected: string,
 ): z.ZodPreprocess<z.ZodArray<z.ZodString>> {
@@ -142,7 +142,7 @@ const selection = {
 };
 
 /** Query parameters of a page request. */
-const MessagesQuery = z.object({
+export const MessagesQuery = z.object({
   ...selection,
   before: pageCursor.optional()
     .describe("The `before` cursor of an earlier page"),
@@ -298,21 +298,33 @@ interface Reading {
   readonly topic: TopicDescription;
 }
 
-async function beginReading(
-  call: RouteCall & { params: { topic: string }; query: Pick<LiveQuery, "decode"> },
-  { aheadBytesMax, isBackward, query }: {
-    aheadBytesMax: () => number;
-    isBackward: boolean;
-    query: FilterQuery & RangeQuery & StartQuery & {
-      limit?: number;
-      scanMs?: number;
-      endOffset?: number | undefined;
-    };
-  },
+type ReadCall = RouteCall & { params: { topic: string }; query: Pick<LiveQuery, "decode"> };
+
+interface ReadOptions {
+  readonly aheadBytesMax: () => number;
+  readonly isBackward: boolean;
+  readonly query: FilterQuery & RangeQuery & StartQuery & {
+    limit?: number;
+    scanMs?: number;
+    endOffset?: number | undefined;
+  };
+  readonly overrides?: Partial<Pick<ReaderOptions, "broker" | "isBulk" | "newWriter">>;
+}
+
+async function beginReading(call: ReadCall, options: ReadOptions): Promise<Reading> {
+  const topic = await requireTopic(call.broker, call.params.topic);
+  const selection = await startOf(call.broker, topic, options.query);
+  return await readFrom(call, { ...options, selection, topic });
+}
+
+/** Starts a read with the query's filters at the offsets of `selection`. */
+export async function readFrom(
+  call: ReadCall,
+  { aheadBytesMax, isBackward, overrides, query, selection, topic }:
+    & ReadOptions
+    & Pick<Reading, "selection" | "topic">,
 ): Promise<Reading> {
-  const { broker, context, largeValues, params, deps, session } = call;
-  const topic = await requireTopic(broker, params.topic);
-  const selection = await startOf(broker, topic, query);
+  const { broker, context, largeValues, deps, session } = call;
   const filter = filterOf(query);
   const { places } = selection;
   const { endOffset, scanMs = SCAN_MS_MAX, since, until } = query;
@@ -342,21 +354,31 @@ async function beginReading(
     decompression: deps.decompression,
     newWriter: () => new MessageWriter(largeValues),
     aheadBytesMax,
+    ...overrides,
   });
   const scanMsMax = isFiltered ? scanMs : Infinity;
   return { isBackward, reader, selection, topic, scanMsMax };
 }
 
-/** Returns the JSON of a {@link MessagePage}. */
-async function readPage(
-  { isBackward, reader, scanMsMax, selection, topic: { topicId } }: Reading,
-  { bytesMax, clock, closed, count }: {
-    bytesMax: number;
-    clock: Clock;
-    closed: AbortSignal;
-    count: number;
-  },
-): Promise<Uint8Array> {
+interface PageLimits {
+  readonly bytesMax: number;
+  readonly clock: Clock;
+  readonly closed: AbortSignal;
+  readonly count: number;
+}
+
+/** The JSON of a scan's matches, and what it has skipped. */
+export interface Scan extends Pick<MessagePage, "isEnd" | "scanned" | "trimmed" | "unreadable"> {
+  messages: Uint8Array[];
+  undecoded: number;
+  untested: number;
+}
+
+/** Reads until a limit or the end is reached. */
+export async function scanPage(
+  { reader, scanMsMax }: Pick<Reading, "reader" | "scanMsMax">,
+  { bytesMax, clock, closed, count }: PageLimits,
+): Promise<Scan> {
   const deadlineMs = clock.nowMs() + scanMsMax;
   const messages: Uint8Array[] = [];
   const unreadable: UnreadableRange[] = [];
@@ -384,6 +406,16 @@ async function readPage(
     bytes += read.sizeBytes;
     messages.push(read.found);
   }
+  return { messages, unreadable, trimmed, isEnd, scanned, undecoded, untested };
+}
+
+/** Returns the JSON of a {@link MessagePage}. */
+async function readPage(reading: Reading, limits: PageLimits): Promise<Uint8Array> {
+  const { isBackward, reader, selection, topic: { topicId } } = reading;
+  const { isEnd, messages, scanned, trimmed, undecoded, unreadable, untested } = await scanPage(
+    reading,
+    limits,
+  );
   const start = formatPageCursor(selection, topicId);
   const end = formatPageCursor({ ...selection, places: reader.places }, topicId);
   const rest: Omit<MessagePage, "messages"> = {

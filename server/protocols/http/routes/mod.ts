@@ -20,6 +20,7 @@ export { NODE_ROUTES } from "./nodes.ts";
 export { COMMIT_OFFSETS_ROUTE, LIST_OFFSETS_ROUTE } from "./offsets.ts";
 export { POLL_ROUTE } from "./poll.ts";
 export { JOB_DECISION_ROUTES } from "./job_decisions.ts";
+export { JOB_LISTING_ROUTE } from "./job_listing.ts";
 export { QUEUE_OPERATION_ROUTES } from "./queue_operations.ts";
 export { QUEUE_ROUTES } from "./queues.ts";
 export { REGISTRY_ROUTES } from "./registry.ts";

@@ -7,6 +7,8 @@
 
 import { z } from "@hono/zod-openapi";
 import type { SeekTarget } from "../../../features/queues/mod.ts";
+import { literalMatcher } from "../../../features/search/bytes_literal.ts";
+import { MessagesQuery } from "./messages.ts";
 import { timeText } from "../common/message_json.ts";
 import { HttpError } from "../common/problems.ts";
 import { conditionOf, IfMatch } from "../common/versions.ts";
@@ -187,10 +189,13 @@ export const QUEUE_OPERATION_ROUTES: readonly Route[] = [
     params: QueueParams,
     query: z.object({
       after: offset.optional().describe("`next` from the previous page, or a `deadLetterOffset`"),
+      key: MessagesQuery.shape.key
+        .describe("The entire key, as in a search. Requires `read` on the dead-letter topic"),
     }),
     response: jsonOf(DeadLetterPage, "A page"),
-  }, async ({ broker, params, query: { after = -1 } }) => {
-    const page = await broker.queues.deadLetters(params, { from: after + 1 });
+  }, async ({ broker, params, query: { after = -1, key } }) => {
+    const isKey = key === undefined ? undefined : literalMatcher(key);
+    const page = await broker.queues.deadLetters(params, { from: after + 1, isKey });
     const deadLetters = page.deadLetters.map(({ timestampMs, ...deadLetter }) => ({
       ...deadLetter,
       timestamp: timeText(timestampMs),

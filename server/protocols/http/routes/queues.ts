@@ -40,7 +40,6 @@ import {
   page,
   pageOf,
   PageQuery,
-  PARTITION_MAX,
   time,
   TopicName,
   UNSTABLE,
@@ -165,26 +164,6 @@ export const RedriveResult = z.object({
   ),
 }).openapi("RedriveResult");
 export type RedriveResult = z.infer<typeof RedriveResult>;
-
-/** A message that has not been acknowledged yet. */
-export const PendingMessage = z.object({
-  partition: count,
-  offset: count,
-  state: z.enum(["available", "delayed", "acquired"]),
-  attempts: count.describe("Number of completed delivery attempts"),
-  dueTime: time.nullable().describe("When the message is due, if it is delayed"),
-  worker: z.string().nullable().describe("The lease holder, if the message is acquired"),
-  timestamp: time.nullable().describe("The message's timestamp"),
-  preview: z.string().nullable().describe("A prefix of the value"),
-  version: Version,
-}).openapi("PendingMessage");
-export type PendingMessage = z.infer<typeof PendingMessage>;
-
-/** A sample of a queue's pending messages. */
-export const PendingMessages = z.object({ jobs: z.array(PendingMessage) }).openapi(
-  "PendingMessages",
-);
-export type PendingMessages = z.infer<typeof PendingMessages>;
 
 /** The queue's path parameters. */
 export const QueueParams = z.object({
@@ -396,35 +375,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
         { before: query.before, discardsDeleted: query.discardDeleted === "true" },
       ),
   ),
-
-  route("GET /v1/topics/{topic}/queues/{queue}/jobs", {
-    id: "listJobs",
-    summary: "List pending jobs",
-    description:
-      "Returns the first ten jobs in each state. If hundreds are delayed, most are only counted.",
-    params: QueueParams,
-    query: z.object({
-      partition: integer(0, PARTITION_MAX).optional().describe("Default: the first four with jobs"),
-    }),
-    response: jsonOf(PendingMessages, "The jobs"),
-  }, async ({ broker, params, query }) => (
-    { jobs: await pendingJobs(broker, params, query.partition ?? null) }
-  )),
 ];
-
-async function pendingJobs(
-  broker: Broker,
-  name: QueueName,
-  partition: number | null,
-): Promise<PendingMessage[]> {
-  return (await broker.queues.unfinished(name, partition)).map((
-    { dueMs, timestampMs, ...job },
-  ) => ({
-    ...job,
-    dueTime: timeText(dueMs ?? -1),
-    timestamp: timeText(timestampMs),
-  }));
-}
 
 /**
  * Returns the changes that remove the settings which deleted queues of this name have left behind.

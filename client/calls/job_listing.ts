@@ -1,0 +1,186 @@
+/**
+ * Lists a queue's jobs, and cancels or runs them by their key. The client and the CLI share it.
+ *
+ * @module
+ */
+
+import { apiPath } from "../common/api_path.ts";
+import type { HttpOptions, HttpRequest } from "../transport/http_transport.ts";
+
+/** Maximum number of jobs per decision request. It is the node's limit. */
+const DECIDED_JOBS_MAX = 100;
+/** The default number of jobs per page. */
+const PAGE_JOBS = 1000;
+
+/** `WalrusClient.http`, bound to its client. */
+export type Http = <T>(request: HttpRequest, body?: unknown, options?: HttpOptions) => Promise<T>;
+
+/** The states that a listing can select. The first three are pending. */
+export const JOB_STATES = [
+  "available",
+  "delayed",
+  "acquired",
+  "finished",
+  "cancelled",
+  "deadLettered",
+] as const;
+/** One of {@link JOB_STATES}. */
+export type JobState = typeof JOB_STATES[number];
+
+interface QueueCall {
+  readonly topic: string;
+  readonly queue: string;
+  readonly signal?: AbortSignal | undefined;
+}
+
+interface Position {
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** Selects jobs. The filters are those of `GET /v1/topics/{topic}/queues/{queue}/jobs`. */
+export interface JobQuery extends QueueCall {
+  readonly key?: string | Uint8Array | undefined;
+  readonly partition?: number | undefined;
+  /** Only the job at this offset. */
+  readonly offset?: number | undefined;
+  /** Default: the pending states. */
+  readonly state?: readonly (JobState | "all")[] | undefined;
+  readonly search?: string | undefined;
+  readonly header?: readonly string[] | undefined;
+  readonly field?: readonly string[] | undefined;
+  readonly since?: string | undefined;
+  readonly until?: string | undefined;
+  /** Maximum number of jobs per page. */
+  readonly limit?: number | undefined;
+}
+
+type JsonBytes = string | { base64: string } | null;
+
+/** A listed job, as the node sends it. */
+export interface ListedJobJson extends Position {
+  readonly timestamp: string | null;
+  readonly key: JsonBytes;
+  readonly value: JsonBytes;
+  readonly headers: readonly { readonly name: string; readonly value: JsonBytes }[];
+  readonly state: JobState | "notPending";
+  readonly attempts: number | null;
+  readonly dueTime: string | null;
+  readonly worker: string | null;
+}
+
+/** A page of jobs, as the node sends it. */
+export interface JobPageJson {
+  readonly jobs: readonly ListedJobJson[];
+  readonly topicId: string;
+  readonly queueExists: boolean;
+  readonly partitions: readonly number[];
+  readonly after: string;
+  readonly isEnd: boolean;
+  readonly unscanned: readonly { partition: number; firstOffset: number; endOffset: number }[];
+  readonly unreadable: readonly { partition: number; firstOffset: number; lastOffset: number }[];
+  readonly untested?: number | undefined;
+}
+
+/** What a decision has done to one job, or why it has changed nothing. */
+export interface JobOutcome extends Position {
+  /** `done`, the reason such as `running` or `finished`, or an error code. */
+  readonly code: string;
+  readonly detail: string;
+  /** With `done`: whether a worker may have started the job before. */
+  readonly mayHaveRun?: boolean | undefined;
+}
+
+interface Decision extends QueueCall {
+  readonly action: "cancel" | "run";
+}
+
+/** Yields all pages of a listing, oldest jobs first. A page may be empty. */
+export async function* jobPages(http: Http, query: JobQuery): AsyncGenerator<JobPageJson> {
+  const { field, header, key, limit = PAGE_JOBS, offset, partition, search, since, state, until } =
+    query;
+  const endOffset = offset === undefined ? undefined : offset + 1;
+  const range = { partition, offset, endOffset, since, until };
+  const filters = { key: key === undefined ? key : keyText(key), state, search, header, field };
+  let after: string | undefined;
+  while (true) {
+    const path = apiPath(pathOf(query), { ...range, ...filters, limit, after });
+    const page = await http<JobPageJson>(`GET ${path}`, undefined, optionsOf(query));
+    yield page;
+    if (page.isEnd) return;
+    after = page.after;
+  }
+}
+
+/** Describes the messages that a listing can't examine. They may include a wanted job. */
+export function gapsOf({ isEnd, unreadable, unscanned, untested }: JobPageJson): string[] {
+  const hidden = (isEnd ? unscanned : []).map(({ firstOffset, partition }) =>
+    `An open transaction hides partition ${partition} from offset ${firstOffset} on.`
+  );
+  const damaged = unreadable.map(({ firstOffset, lastOffset, partition }) =>
+    `Offsets ${firstOffset} to ${lastOffset} of partition ${partition} are unreadable.`
+  );
+  const large = untested ? [`${untested} messages are too large for a field condition.`] : [];
+  return [...hidden, ...damaged, ...large];
+}
+
+/** Cancels or runs jobs by their positions. With `topicId`, a re-created topic fails the call. */
+export async function decideJobs(
+  http: Http,
+  decision: Decision & { jobs: readonly Position[]; topicId?: string | undefined },
+): Promise<JobOutcome[]> {
+  const { action, topicId } = decision;
+  const request = `POST ${apiPath([...pathOf(decision), action])}` as const;
+  const outcomes: JobOutcome[] = [];
+  for (let at = 0; at < decision.jobs.length; at += DECIDED_JOBS_MAX) {
+    const jobs = decision.jobs.slice(at, at + DECIDED_JOBS_MAX).map(positionOf);
+    const { results } = await http<{ results: JobOutcome[] }>(
+      request,
+      { jobs, topicId },
+      optionsOf(decision),
+    );
+    outcomes.push(...results);
+  }
+  return outcomes;
+}
+
+/**
+ * Cancels or runs each job with the key. A job that is no longer pending has an outcome too, so no
+ * outcome means no job. If there are `gaps` ({@link gapsOf}), a job may have been missed.
+ */
+export async function decideByKey(
+  http: Http,
+  decision: Decision & { key: string | Uint8Array; partition?: number | undefined },
+): Promise<{ outcomes: JobOutcome[]; gaps: string[] }> {
+  const { key, partition, queue, signal, topic } = decision;
+  const jobs: Position[] = [];
+  const gaps: string[] = [];
+  let topicId: string | undefined;
+  // List everything first. A job that runs now may produce its successor, with the same key.
+  for await (
+    const page of jobPages(http, { topic, queue, key, partition, signal, state: ["all"] })
+  ) {
+    jobs.push(...page.jobs.map(positionOf));
+    gaps.push(...gapsOf(page));
+    topicId = page.topicId;
+  }
+  return { outcomes: await decideJobs(http, { ...decision, jobs, topicId }), gaps };
+}
+
+/** `apiPath()` omits an empty parameter, which would select the jobs of all keys. */
+function keyText(key: string | Uint8Array): string {
+  if (typeof key === "string") return key === "" ? "0x" : key;
+  return `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+}
+
+function pathOf({ queue, topic }: QueueCall): string[] {
+  return ["topics", topic, "queues", queue, "jobs"];
+}
+
+function optionsOf({ signal }: QueueCall): HttpOptions {
+  return signal === undefined ? {} : { signal };
+}
+
+function positionOf({ offset, partition }: Position): Position {
+  return { partition, offset };
+}
