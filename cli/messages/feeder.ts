@@ -189,7 +189,7 @@ export class Feeder {
     const { error, line } = rejection;
     const isInvalid = error instanceof FailureError || error.name === "InvalidRequestError" ||
       (error instanceof ServerError && !(error instanceof UnavailableError) &&
-        error.code === "invalidRequest");
+        error.code === "invalidRecord");
     if (!isInvalid || error instanceof LoadError || error instanceof ChangedInputError) throw error;
     // An earlier process has saved it, or else the checksum will not match.
     if (line <= check.lastLine && line !== failedLine) return;

@@ -163,7 +163,7 @@ export function validateHeaders(records: readonly NewRecord[], limits: DelayLimi
     const problem = headerCountProblem({ allHeaders, headers, message });
     if (problem !== null) throw rejectionOf("tooLarge", problem);
     const time = deliverAfterIn(fields, limits);
-    if (typeof time === "string") throw rejectionOf("invalidRequest", time);
+    if (typeof time === "string") throw rejectionOf("invalidRecord", time);
   }
 }
 

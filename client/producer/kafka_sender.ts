@@ -36,7 +36,9 @@ const HTTP_ERRORS: Readonly<Record<number, { code: string; prefix?: string }>> =
   [ERROR_CODES.POLICY_VIOLATION]: { code: "limitExceeded" },
   [ERROR_CODES.OUT_OF_ORDER_SEQUENCE_NUMBER]: { code: "outOfOrderSequence" },
   [ERROR_CODES.INVALID_PRODUCER_EPOCH]: { code: "producerFenced" },
-  [ERROR_CODES.KAFKA_STORAGE_ERROR]: { code: "corrupt" },
+  [ERROR_CODES.KAFKA_STORAGE_ERROR]: { code: "diskFull" },
+  [ERROR_CODES.INVALID_RECORD]: { code: "invalidRecord" },
+  [ERROR_CODES.INVALID_TIMESTAMP]: { code: "invalidRecord" },
   [ERROR_CODES.SASL_AUTHENTICATION_FAILED]: { code: "unauthenticated" },
 };
 
@@ -205,13 +207,8 @@ export class KafkaSender {
 
 /** Returns the error that the same rejection causes over HTTP. */
 function errorOf(errorCode: number, message: string): Error {
-  if (errorCode === ERROR_CODES.NOT_LEADER_OR_FOLLOWER || message.startsWith("storage failed")) {
-    return new UnavailableError(message);
-  }
-  const { code, prefix = "" } = message.startsWith("disk full")
-    ? { code: "diskFull" }
-    : HTTP_ERRORS[errorCode] ?? { code: "conflict" };
-  return Object.assign(errorFrom(message.startsWith(prefix) ? message : prefix + message), {
-    code,
-  });
+  if (errorCode === ERROR_CODES.NOT_LEADER_OR_FOLLOWER) return new UnavailableError(message);
+  const { code, prefix = "" } = HTTP_ERRORS[errorCode] ?? { code: "conflict" };
+  const text = message.startsWith(prefix) ? message : prefix + message;
+  return Object.assign(errorFrom(text), { code });
 }

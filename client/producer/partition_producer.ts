@@ -54,8 +54,7 @@ export interface UnconfirmedBatches {
 
 /** Whether an error may be due to only one record of a batch, or to the size of the batch. */
 export function rejectsRecord(error: Error): boolean {
-  return error instanceof ServerError &&
-    ["invalidRequest", "conflict", "tooLarge"].includes(error.code!);
+  return error instanceof ServerError && ["invalidRecord", "tooLarge"].includes(error.code!);
 }
 
 /** Options of a {@link PartitionProducer}. */

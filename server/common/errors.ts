@@ -65,6 +65,9 @@ export class InvalidSettingError extends Error {
   override readonly name = "InvalidSettingError";
 }
 
+/** A key or a value doesn't fit the schema that the request has chosen. */
+export class SchemaMismatchError extends InvalidSettingError {}
+
 /** A topic with this name already exists. */
 export class TopicExistsError extends Error {
   override readonly name = "TopicExistsError";

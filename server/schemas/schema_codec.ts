@@ -9,6 +9,7 @@ import {
   BoundedMap,
   ForbiddenError,
   InvalidSettingError,
+  SchemaMismatchError,
   UnavailableError,
 } from "../common/mod.ts";
 import type { CodecRequest, Outcome } from "./formats/types.ts";
@@ -223,7 +224,7 @@ export class SchemaCodec {
         const outcome = outcomes[i]!;
         const which = messages.length > 1 ? ` of message ${index + 1}` : "";
         if (typeof outcome !== "string") {
-          throw new InvalidSettingError(
+          throw new (outcome.isSchemaFault ? InvalidSettingError : SchemaMismatchError)(
             `the ${part}${which} doesn't fit schema ${id} (${subject}): ${outcome.error}`,
           );
         }
@@ -371,7 +372,7 @@ export class SchemaCodec {
     const earlier = this.#quarantined.get(key);
     const quarantine = earlier && this.#clock.nowMs() < earlier.endMs ? earlier : new Quarantine();
     const inputs = quarantine.admit(all);
-    if (inputs.length === 0) return [{ error: quarantine.reason }];
+    if (inputs.length === 0) return [{ error: quarantine.reason, isSchemaFault: true }];
     try {
       const outcomes = await this.#world.convert({
         ...request,

@@ -26,6 +26,8 @@ const ERROR_CHARS_MAX = 500;
 const CACHE_CHARS_MAX = 1024 * 1024;
 const SCHEMA_CHARS_MIN = 4096;
 
+class InvalidSchemaError extends Error {}
+
 /** Owns the parsed schemas of a sandbox. */
 export class Converter {
   readonly #codecs = new Map<string, Codec>();
@@ -58,7 +60,8 @@ export class Converter {
         outcomes.push(result);
       } catch (error) {
         chars += ERROR_CHARS_MAX;
-        outcomes.push({ error: reasonOf(error) });
+        const isSchemaFault = error instanceof InvalidSchemaError;
+        outcomes.push({ error: reasonOf(error), ...isSchemaFault && { isSchemaFault } });
       }
       if (chars > BATCH_CHARS || this.nowMs() > endMs) break;
     }
@@ -75,7 +78,7 @@ export class Converter {
       try {
         return FORMATS[schema.format](schema);
       } catch (cause) {
-        const error = new Error(`invalid schema: ${reasonOf(cause)}`);
+        const error = new InvalidSchemaError(`invalid schema: ${reasonOf(cause)}`);
         const fail = () => {
           throw error;
         };

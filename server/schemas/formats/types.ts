@@ -33,8 +33,8 @@ export interface CodecRequest {
   readonly lengths: readonly number[];
 }
 
-/** JSON after decoding, Base64 after encoding, or an error. */
-export type Outcome = string | { readonly error: string };
+/** JSON after decoding, Base64 after encoding, or an error, which is the input's by default. */
+export type Outcome = string | { readonly error: string; readonly isSchemaFault?: boolean };
 
 /** A parsed schema. Both methods throw for invalid input. Payloads exclude the schema id. */
 export interface Codec {

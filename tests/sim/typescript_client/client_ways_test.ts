@@ -38,11 +38,11 @@ Deno.test("Each error has the same class, code and text on both ways", async () 
   }
   assert.deepEqual(errors[0], errors[1]);
   assert.deepEqual(errors[0]!.map(([, code]) => code), [
-    "conflict",
+    "invalidRecord",
     "unknownTopic",
     "tooLarge",
-    "conflict",
-    "invalidRequest",
+    "invalidRecord",
+    "invalidRecord",
     "tooLarge",
     "unknownTopic",
   ]);

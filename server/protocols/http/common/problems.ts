@@ -5,11 +5,16 @@
  */
 
 import { STATUS_CODES } from "node:http";
-import { type ErrorCode, errorCodeOf, wireMessage } from "../../../common/mod.ts";
+import {
+  type ErrorCode,
+  errorCodeOf,
+  SchemaMismatchError,
+  wireMessage,
+} from "../../../common/mod.ts";
 import { InvalidMessageError, KeyReusedError } from "../../../broker/mod.ts";
 import { GroupError, type GroupProblem } from "../../../features/groups/mod.ts";
 import { z } from "@hono/zod-openapi";
-import { TooManyHeadersError } from "../../../records/record_batch.ts";
+import { RecordBatchError, TooManyHeadersError } from "../../../records/record_batch.ts";
 
 /** Problem details (RFC 9457). `code` is stable, and `detail` is human-readable. */
 export const Problem = z.object({
@@ -77,6 +82,17 @@ const GROUP_STATUSES: Partial<Record<GroupProblem, number>> = {
   unknownGroup: 404,
 };
 
+/** A message itself is at fault, so the others of its request can be sent without it. */
+const INVALID_RECORD = { code: "invalidRecord", status: 400 } as const;
+const TOO_LARGE = { code: "tooLarge", status: STATUSES.tooLarge } as const;
+/** The faults of a batch that are due to its records. The others are a `conflict`. */
+const BATCH_PROBLEMS: Partial<Record<RecordBatchError["code"], { code: string; status: number }>> =
+  {
+    INVALID_RECORD,
+    INVALID_TIMESTAMP: INVALID_RECORD,
+    MESSAGE_TOO_LARGE: TOO_LARGE,
+  };
+
 /** The media type of {@link problemResponse}. */
 export const PROBLEM_TYPE = "application/problem+json";
 
@@ -122,12 +138,18 @@ export function problemOf(error: unknown): Problem {
 
 function classify(error: unknown): { code: string; status: number } {
   if (error instanceof HttpError) return error;
-  if (error instanceof InvalidMessageError) return { code: "invalidRequest", status: 400 };
+  if (error instanceof InvalidMessageError || error instanceof SchemaMismatchError) {
+    return INVALID_RECORD;
+  }
+  if (error instanceof TooManyHeadersError) return TOO_LARGE;
+  if (error instanceof RecordBatchError && error.code in BATCH_PROBLEMS) {
+    return BATCH_PROBLEMS[error.code]!;
+  }
   if (error instanceof KeyReusedError) return { code: "idempotencyKeyReused", status: 409 };
   if (error instanceof GroupError) {
     return { code: error.problem, status: GROUP_STATUSES[error.problem] ?? 409 };
   }
-  const code = error instanceof TooManyHeadersError ? "tooLarge" : httpCodeOf(errorCodeOf(error));
+  const code = httpCodeOf(errorCodeOf(error));
   return { code, status: STATUSES[code] };
 }
 

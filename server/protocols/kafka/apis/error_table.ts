@@ -49,12 +49,8 @@ const RETRY_AFTER_LOOKUP: Codes = {
   positions: "COORDINATOR_LOAD_IN_PROGRESS",
 };
 
-/** Codes for local storage errors. Another replica may have the records or free space. */
-const STORAGE_ERROR_CODES: Codes = {
-  ...RETRY_AFTER_LOOKUP,
-  produce: "KAFKA_STORAGE_ERROR",
-  read: "KAFKA_STORAGE_ERROR",
-};
+/** Codes for local storage errors. Another replica may have the records. */
+const STORAGE_ERROR_CODES: Codes = { ...RETRY_AFTER_LOOKUP, read: "KAFKA_STORAGE_ERROR" };
 
 /**
  * Transient errors. They must map to retriable codes, because an application may exit on any other
@@ -72,7 +68,8 @@ const TRANSIENT_ERRORS = {
     change: "REQUEST_TIMED_OUT",
   },
   corrupt: STORAGE_ERROR_CODES,
-  diskFull: STORAGE_ERROR_CODES,
+  // The only storage error that a producer can't avoid by asking another node.
+  diskFull: { ...STORAGE_ERROR_CODES, produce: "KAFKA_STORAGE_ERROR" },
   storageFailed: STORAGE_ERROR_CODES,
 } as const satisfies Partial<Record<ErrorCode, Codes>>;
 
