@@ -56,8 +56,6 @@ export class KafkaSender {
   /** By lane. */
   readonly #links: Map<string, Promise<Link>> = new Map();
   readonly #loggingIn: Set<KafkaConnection> = new Set();
-  /** Whether any address has ever responded with Kafka's protocol. */
-  #isProven = false;
   #disconnects = 0;
 
   constructor(nodes: NodeSelector, options: HttpTransportOptions) {
@@ -139,14 +137,12 @@ export class KafkaSender {
     const candidates = this.#nodes.candidates();
     const disconnects = this.#disconnects;
     const failures: string[] = [];
-    let isReachable = false;
     for (const node of candidates) {
       const address = await this.#nodes.locate(node);
       const socket = await network.connect(address, { timeoutMs: connectTimeoutMs })
         .catch((error: Error) => error);
       let failure = socket instanceof Error ? socket.message : null;
       if (!(socket instanceof Error)) {
-        isReachable = true;
         // Skip a hung node quickly. The last one gets more time, because the network may be slow.
         const isLast = node === candidates.at(-1);
         const loginMs = isLast ? timeoutMs : Math.min(connectTimeoutMs, timeoutMs);
@@ -159,11 +155,7 @@ export class KafkaSender {
       failures.push(failure!);
       this.#nodes.onFailure(node);
     }
-    const text = `The batch was not sent: ${failures.join(" ")}`;
-    if (this.#isProven || !isReachable) throw new RequestTimeoutError(text);
-    // These addresses have served HTTP before, so they are HTTP proxies.
-    this.isAllowed = false;
-    throw new UnavailableError(text);
+    throw new RequestTimeoutError(`The batch was not sent: ${failures.join(" ")}`);
   }
 
   /** Returns the reason if the node is unavailable. @throws {ServerError} for a wrong login. */
@@ -181,8 +173,11 @@ export class KafkaSender {
     this.#loggingIn.add(connection);
     const response = await last;
     this.#loggingIn.delete(connection);
-    if (response === null) return `${formatAddress(node.address)} did not respond.`;
-    this.#isProven = true;
+    if (response === null) {
+      return `${
+        formatAddress(node.address)
+      } did not respond. If it is an HTTP proxy, pass its URL.`;
+    }
     connection.options.timeoutMs = timeoutMs;
     const errorCode = response.int16();
     if (errorCode === ERROR_CODES.NONE) {

@@ -37,7 +37,7 @@ export interface ClientCluster extends DirectedCluster {
    * While `isLost` returns true for a request line, the connection breaks when the response
    * arrives.
    */
-  readonly faults: { isLost: (line: string) => boolean };
+  readonly faults: { isLost: (line: string) => boolean; onConnect?: () => void };
 }
 
 /** Runs a test in simulated time, with a client of all nodes and the topic `t`. */
@@ -65,6 +65,7 @@ export async function clientCluster(
     connect: async (...all) => {
       const connection = await wires.connect(...all);
       connections++;
+      faults.onConnect?.();
       let isLost = false;
       let pipelined = 0;
       return {

@@ -48,6 +48,17 @@ Deno.test("Each error has the same class, code and text on both ways", async () 
   ]);
 });
 
+Deno.test("A node that stalls during the first login doesn't change the way", () =>
+  clientCluster({ timeoutMs: 2000 }, async ({ client, clock, faults, machines, requests }) => {
+    faults.onConnect = () => requests.length > 0 && machines[0]!.pause();
+    await assert.rejects(client.produce("t", "lost"), /did not respond/);
+    faults.onConnect = () => {};
+    machines[0]!.resume();
+    await sleep(clock, 10_000);
+    await client.produce("t", "x");
+    assert.deepEqual(requests.filter(isProduce), [KAFKA_PRODUCE]);
+  }));
+
 for (const way of WAYS) {
   Deno.test(`Neither sizes nor pauses change the way (${way})`, () =>
     clientCluster({ way }, async ({ client, clock, requests }) => {
