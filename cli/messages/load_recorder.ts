@@ -61,8 +61,7 @@ export interface RecorderOptions {
   readonly input: string;
   /** Returns the input's first bytes. It is called only to choose among several loads. */
   readonly peek: () => Promise<Uint8Array>;
-  /** `continue` resumes the load of this input if there is one, and otherwise starts one. */
-  readonly mode: "new" | "resume" | "restart" | "continue";
+  readonly mode: "new" | "resume" | "restart";
   /** The file of `--progress`. */
   readonly path: string | undefined;
   readonly warn: (text: string) => void;
@@ -202,8 +201,6 @@ async function chooseFile(
   const all = listLoads(folder);
   const own = all.filter(({ progress }) => progress.input === input && input !== STREAM);
   const exact = own.find(({ progress }) => progress.topicId === topicId);
-  // A log whose topic was re-created is refused, because the new topic may have some of its lines.
-  if (mode === "continue") return (exact ?? own.find(({ path }) => !isRunning(path)))?.path;
   if (exact !== undefined || mode !== "resume") return exact?.path;
   // A load that has read nothing would match any input, also one whose load has finished.
   const others = all.filter(({ progress }) =>

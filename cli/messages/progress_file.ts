@@ -40,10 +40,6 @@ export interface Progress {
   readonly failedLine: number | null;
   /** With `--key-schema`: the schema's id, on which the keys' partitions depend. */
   readonly keySchemaId: number | null;
-  /** With `--follow`: the last change of the file before this one, in Unix milliseconds. */
-  readonly previousFileMs: number | null;
-  /** With `--follow`: the inode of this file. */
-  readonly inode: number | null;
   /** The host's boot id while the load runs. `null` once it has stopped, and synced the file. */
   readonly boot: string | null;
   readonly partitions: readonly PartitionProgress[];

@@ -1,6 +1,6 @@
 /**
- * `put`: runs a `Load` for its input, or one for each file of a followed log, and reports the
- * outcome. It stores all of its input, or says where it stopped and how to continue.
+ * `put`: runs a `Load` for its input, and reports the outcome.
+ * It stores all of its input, or says where it stopped and how to continue.
  *
  * @module
  */
@@ -23,15 +23,6 @@ import { FailureError, FailureWithStepsError } from "../common/mod.ts";
 import { withProgress } from "../common/progress.ts";
 import { printOk, type ShellDeps } from "../shell/parts.ts";
 import { delimiterOf, Feeder } from "./feeder.ts";
-import {
-  findAfter,
-  findByStart,
-  FollowedFile,
-  inodeOf,
-  isCompressed,
-  lastRotatedMs,
-  TruncatedError,
-} from "./followed_file.ts";
 import { ChangedInputError, InputChecksum, NO_CHECK } from "./input_checksum.ts";
 import { Load, type LoadOptions } from "./load.ts";
 import { currentBoot, LoadRecorder, START_BYTES, startOf, STREAM } from "./load_recorder.ts";
@@ -81,13 +72,7 @@ export async function put(client: WalrusClient, options: PutOptions): Promise<vo
     const init = await initProducer(topic, { ...deps, ...retrying });
     const { input, peek } = peekable(options.input);
     const isResumed = flags.resume || flags.resend;
-    const mode = flags.restart
-      ? "restart"
-      : flags.follow
-      ? "continue"
-      : isResumed
-      ? "resume"
-      : "new";
+    const mode = flags.restart ? "restart" : isResumed ? "resume" : "new";
     const choice = { input: inputName, mode, path: flags.progress, peek, topic, warn } as const;
     const rejects = flags.rejects === undefined
       ? null
@@ -110,7 +95,7 @@ export async function put(client: WalrusClient, options: PutOptions): Promise<vo
           return listed!;
         }, retrying),
     });
-    await (flags.follow ? job.follow(init) : job.load(input, init));
+    await job.load(input, init);
     job.printResult();
   } finally {
     signal.removeEventListener("abort", onSignal);
@@ -159,51 +144,6 @@ class PutJob {
     throw isSingle ? outcome.failure.error : this.#explain(outcome);
   }
 
-  /** Loads the files of a log one after another, until a signal. */
-  async follow(init: ProducerInit): Promise<void> {
-    const { deps: { warn }, inputName: logPath, interrupted, recorder, sending, signal } =
-      this.#options;
-    let earlier = recorder.earlier ?? this.#fresh(init);
-    for (let wasTruncated = false;;) {
-      const hasLines = earlier.check.lastLine > 0;
-      let path = hasLines
-        ? findByStart(logPath, earlier)
-        : findAfter(logPath, earlier.previousFileMs);
-      if (path === null && !wasTruncated) {
-        throw new FailureWithStepsError(
-          `The file that was followed as ${logPath} is gone, perhaps with lines that are not stored.`,
-          ["Restore it under a rotated name, or add --restart to continue with the current file."],
-        );
-      }
-      if (path === null) {
-        warn(`${logPath} was truncated. Any lines that were written just before are lost.`);
-        [earlier, path] = [this.#fresh(init), logPath];
-      }
-      if (isCompressed(path, logPath)) {
-        throw new FailureWithStepsError(`The next file of the log, ${path}, is compressed.`, [
-          "Decompress it, or move it away if its lines are stored. Then repeat the command.",
-        ]);
-      }
-      const file = new FollowedFile(path, { logPath, signal });
-      const outcome = await this.#run(file, {
-        earlier: { ...earlier, inode: inodeOf(path) },
-        init,
-      });
-      const error = outcome.failure?.error;
-      if (error === interrupted && unconfirmedCountOf(outcome.progress) === 0) return;
-      wasTruncated = error instanceof TruncatedError;
-      // `copytruncate` copies the file and truncates it later. The lines between those two steps
-      // may be stored, although the copy ends before them.
-      const isShortCopy = error instanceof ChangedInputError && file.changedMs > 0 &&
-        earlier.inode === inodeOf(logPath) && earlier.line === earlier.check.lastLine;
-      if (error !== undefined && !wasTruncated && !isShortCopy) throw this.#explain(outcome);
-      init = await initProducer(this.#topic, { ...sending.deps, ...sending.retry });
-      earlier = wasTruncated
-        ? { ...recorder.current, boot: null }
-        : { ...this.#fresh(init), topicId: earlier.topicId, previousFileMs: file.changedMs };
-    }
-  }
-
   #fresh({ partitionCount, producerId, topicId }: ProducerInit): Progress {
     return {
       topicId,
@@ -216,8 +156,6 @@ class PutJob {
       check: NO_CHECK,
       failedLine: null,
       keySchemaId: null,
-      previousFileMs: this.#options.flags.follow ? lastRotatedMs(this.#options.inputName) : null,
-      inode: null,
       boot: null,
       partitions: [],
     };
@@ -254,7 +192,7 @@ class PutJob {
       input,
       topic: this.#topic,
     });
-    const isSilent = !output.isErrorTerminal || isSingle || flags.follow === true ||
+    const isSilent = !output.isErrorTerminal || isSingle ||
       (input.sizeBytes === Infinity && Deno.stdin.isTerminal());
     return await withProgress(
       { output, isSilent, totalBytes: input.sizeBytes },
@@ -326,11 +264,8 @@ class PutJob {
     const unit = delimiterOf(flags) ? "record" : "line";
     const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
     const text = `Stopped at ${unit} ${line}: ${reason}`;
-    const skipping = rejects === null ? ` To skip invalid ${unit}s, add --rejects FILE.` : "";
     const advice = !recorder.isResumable
       ? "It can't be resumed, because it has no progress file."
-      : flags.follow
-      ? `To store each of the other ${unit}s once, repeat the command.${skipping}`
       : `To store each of the other ${unit}s once, repeat the command on the same input with --resume`;
     if (progress === null) {
       return new FailureWithStepsError(text, ["This run has stored nothing.", advice], {
@@ -346,7 +281,7 @@ class PutJob {
       isAhead && `Other partitions have stored later ${unit}s.`,
       unknownCount > 0 && `The outcome of ${counted(unknownCount, unit)} is unknown.`,
     ].filter((fact) => fact !== false);
-    if (facts.length === 0 && !flags.follow) recorder.remove();
+    if (facts.length === 0) recorder.remove();
     const steps = facts.length === 0 ? ["Nothing was stored."] : [facts.join(" "), advice];
     const cause = unknownCount > 0 ? new OutcomeUnknownError(reason) : error;
     return new FailureWithStepsError(text, steps, { cause });

@@ -25,7 +25,6 @@ export interface PutFlags {
   compression?: "gzip" | "zstd";
   keepPartitions?: boolean;
   timestampField?: string;
-  follow?: boolean;
   rejects?: string;
   resume?: boolean;
   resend?: boolean;

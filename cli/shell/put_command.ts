@@ -4,7 +4,6 @@
  * @module
  */
 
-import { dirname, resolve } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { JSON_PATH_FORMS, parseJsonPath } from "../../world/json_path.ts";
 import { type Input, openFile } from "../common/input_file.ts";
@@ -25,7 +24,6 @@ const LINE_FLAGS = [
   "keySeparator",
   "keyField",
   "timestampField",
-  "follow",
   "rejects",
   "resume",
   "resend",
@@ -88,7 +86,6 @@ export function putCommand(deps: ShellDeps): Command {
     )
     .addOption(option("--whole", "append the whole file as one message", ...LINE_FLAGS))
     .option("--rejects <path>", "save the lines that can't be stored there, and go on")
-    .option("-F, --follow", "ship a log file, also across rotations and restarts")
     .option("--resume", "continue an unfinished load")
     .option("--resend", "continue it even if that may store lines twice")
     .addOption(
@@ -98,20 +95,14 @@ export function putCommand(deps: ShellDeps): Command {
     .action(async (name: string, words: string[], flags: PutFlags) => {
       const path = pathOf(words, flags, deps);
       const isSingle = path === null || flags.whole === true;
-      const input = path === null
-        ? inputOf(exactText(words.join(" ")))
-        : await open(path, { deps, flags });
+      const input = path === null ? inputOf(exactText(words.join(" "))) : await open(path, deps);
       if (
         path === null && words.length === 1 && /\w\.\w+$/.test(words[0]!) && await exists(words[0]!)
       ) {
         deps.warn(`The message is the text ${words[0]}. For the lines of that file, pass --file.`);
       }
       const isStream = input.sizeBytes === Infinity;
-      const inputName = flags.follow
-        ? resolve(path!)
-        : path === null || isStream
-        ? STANDARD_INPUT
-        : await Deno.realPath(path);
+      const inputName = path === null || isStream ? STANDARD_INPUT : await Deno.realPath(path);
       const { put } = await import("../messages/put.ts");
       const options = { name, input, inputName, isSingle, flags, deps };
       const connectUntilMs = isStream && !deps.hasTimeout() ? Infinity : 0;
@@ -132,9 +123,6 @@ function pathOf(words: readonly string[], flags: PutFlags, deps: ShellDeps): str
     throw new UsageError(
       "--resume takes no value. To skip the first N lines, pipe the input through tail -n +N+1.",
     );
-  }
-  if (flags.follow && (flags.file ?? STANDARD_INPUT) === STANDARD_INPUT) {
-    throw new UsageError("--follow requires --file <path>.");
   }
   if (words.length > 0 && flags.file !== undefined) {
     throw new UsageError("Specify either a message or --file <path>, not both.");
@@ -170,17 +158,8 @@ function exists(path: string): Promise<boolean> {
   return Deno.stat(path).then(() => true, () => false);
 }
 
-async function open(
-  path: string,
-  { deps: { standardInput }, flags }: { deps: ShellDeps; flags: PutFlags },
-): Promise<Input> {
-  // A rotation may have removed a followed file for a moment, so only its directory must exist.
-  if (flags.follow && await exists(dirname(path)) && !await exists(path)) {
-    return { ...inputOf(""), sizeBytes: Infinity };
-  }
-  if (path !== STANDARD_INPUT) {
-    return { ...await openFile(path), ...flags.follow && { sizeBytes: Infinity } };
-  }
+async function open(path: string, { standardInput }: ShellDeps): Promise<Input> {
+  if (path !== STANDARD_INPUT) return await openFile(path);
   if (standardInput !== null) return { chunks: standardInput(), sizeBytes: Infinity };
   throw new UsageError(
     "The interactive shell can't read messages from standard input: use --file <path>.",

@@ -2,13 +2,12 @@
 
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
-import { gunzipSync, gzipSync } from "node:zlib";
 import { WalrusClient } from "../../client/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder, testSeeds } from "../helpers/world/mod.ts";
 import { SeededRandom } from "../sim/world/mod.ts";
 import { startCommand } from "./command.ts";
-import { pause, until, withCluster } from "./mod.ts";
+import { until, withCluster } from "./mod.ts";
 
 const LINES = 1_500_000;
 const KEYS = 101;
@@ -86,165 +85,6 @@ Deno.test("A stream sends each line at once, and waits through an outage", () =>
     );
     assert.deepEqual(values, ["before", "during", "after"]);
   }, { nodes: 1 }));
-
-Deno.test("A followed log is shipped once, through rotations and kills", () =>
-  inFolder((folder) =>
-    withCluster({}, async ({ cluster: { addresses } }) => {
-      await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
-      await client.createTopic("t");
-      const log = `${folder}/app.log`;
-      let count = 0;
-      const write = async () => {
-        await pause(20); // Rotated files are ordered by their times.
-        fs.appendFileSync(log, Array.from({ length: 100 }, () => `${count++}\n`).join(""));
-      };
-      const shipped = () =>
-        until(
-          "the lines are stored",
-          async () => (await client.offsets("t"))[0]!.lastStableOffset >= count,
-        );
-      const start = () =>
-        startCommand(`cli --addr ${addresses} put t -F -f ${log}`, { XDG_STATE_HOME: folder });
-      let rotations = 0;
-      const rename = () => fs.renameSync(log, `${log}.${++rotations}`);
-      const copy = () => {
-        fs.copyFileSync(log, `${log}.${++rotations}`);
-        fs.truncateSync(log);
-      };
-      let run = start();
-      for (const rotate of [rename, copy]) {
-        await write().then(shipped).then(write).then(rotate).then(write).then(shipped).then(write);
-        run.child.kill("SIGKILL");
-        await run.code;
-        await write().then(rotate).then(write).then(rotate).then(write);
-        run = start();
-      }
-      await shipped();
-      run.child.kill("SIGTERM");
-      assert.equal(await run.code, 0, run.text);
-      const values = await Array.fromAsync(
-        client.tail("t", { follow: false }),
-        (each) => Number(each.text()),
-      );
-      assert.deepEqual(
-        values,
-        Array.from({ length: count }, (_, at) => at),
-      );
-    }, { nodes: 1 })
-  ));
-
-/** Runs a test with a log that is shipped to the topic `t`, which starts without `put`. */
-function withLog(
-  test: (bench: {
-    log: string;
-    append(text: string): Promise<void>;
-    start(): ReturnType<typeof startCommand>;
-    /** Runs `put` and `meanwhile`, and asserts that the topic then has these values. */
-    ship(values: string, meanwhile?: () => Promise<void>): Promise<void>;
-    stored(): Promise<string>;
-  }) => Promise<void>,
-): Promise<void> {
-  return inFolder((folder) =>
-    withCluster({}, async ({ cluster: { addresses } }) => {
-      await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
-      await client.createTopic("t");
-      const log = `${folder}/app.log`;
-      // Rotated files are ordered by their times.
-      const append = (text: string) => pause(20).then(() => fs.appendFileSync(log, text));
-      const start = () =>
-        startCommand(
-          `cli --addr ${addresses} put t -F -f ${log} --progress ${folder}/progress`,
-          {},
-        );
-      const stored = async () => {
-        const messages = await Array.fromAsync(client.tail("t", { follow: false }));
-        return messages.map((each) => each.text()!.trim()).join(" ");
-      };
-      const ship = async (values: string, meanwhile?: () => Promise<void>) => {
-        const run = start();
-        await until(
-          "put has started",
-          () => fs.statSync(`${folder}/progress`, { throwIfNoEntry: false })?.size! > 0,
-        );
-        await meanwhile?.();
-        const isDone = async () => (await stored()).endsWith(values.slice(-1));
-        await until(
-          "the last line is stored",
-          async () => run.child.exitCode !== null || await isDone(),
-        );
-        run.child.kill("SIGTERM");
-        assert.deepEqual([await run.code, await stored()], [0, values], run.text);
-      };
-      await test({ append, log, ship, start, stored });
-    }, { nodes: 1 })
-  );
-}
-
-Deno.test("A followed log that was empty at first loses nothing to a rotation", () =>
-  withLog(async ({ append, log, ship }) => {
-    fs.writeFileSync(`${log}.1`, "older\n");
-    await append("").then(() => ship(""));
-    await append("1\n").then(() => fs.renameSync(log, `${log}.2`));
-    await append("2\n").then(() => ship("1 2"));
-  }));
-
-Deno.test("The files of a followed log may start with the same header", () =>
-  withLog(async ({ append, log, ship }) => {
-    await append("h\n").then(() => ship("h"));
-    await append("1\n").then(() => fs.renameSync(log, `${log}.1`));
-    await append("h\n2\n").then(() => ship("h 1 h 2"));
-  }));
-
-Deno.test("A followed log continues if copytruncate has copied less than is stored", () =>
-  withLog(async ({ append, log, ship, stored }) => {
-    await append(`${"1".padEnd(300)}\n`);
-    await ship("1 2 3", async () => {
-      fs.copyFileSync(log, `${log}.1`);
-      await append("2\n");
-      await until("the line is stored", async () => await stored() === "1 2");
-      fs.truncateSync(log);
-      await append("3\n");
-    });
-  }));
-
-Deno.test("A followed log stops at a compressed file, and continues after gunzip", () =>
-  withLog(async ({ append, log, ship, start }) => {
-    await append("1\n").then(() => ship("1"));
-    fs.renameSync(log, `${log}.1`);
-    fs.writeFileSync(`${log}.2.gz`, gzipSync("2\n"));
-    await append("3\n");
-    const run = start();
-    assert.equal(await run.code, 1);
-    assert.match(run.text, /app.log.2.gz, is compressed.*Decompress it/s);
-    fs.writeFileSync(`${log}.2`, gunzipSync(fs.readFileSync(`${log}.2.gz`)));
-    fs.rmSync(`${log}.2.gz`);
-    await ship("1 2 3");
-  }));
-
-Deno.test("A followed log is refused at its next start if the topic was re-created", () =>
-  inFolder((folder) =>
-    withCluster({}, async ({ cluster: { addresses } }) => {
-      await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
-      await client.createTopic("t");
-      fs.writeFileSync(`${folder}/log`, "1\n");
-      const start = () =>
-        startCommand(`cli --addr ${addresses} put t -F -f ${folder}/log`, {
-          XDG_STATE_HOME: folder,
-        });
-      const first = start();
-      await until(
-        "the line is stored",
-        async () => (await client.offsets("t"))[0]!.lastStableOffset === 1,
-      );
-      first.child.kill("SIGTERM");
-      assert.equal(await first.code, 0);
-      await client.deleteTopic("t");
-      await client.createTopic("t");
-      const second = start();
-      assert.equal(await second.code, 1);
-      assert.match(second.text, /was deleted and created again/);
-    }, { nodes: 1 })
-  ));
 
 Deno.test("A finished load of a file isn't resumed from the progress of an idle stream", () =>
   inFolder((folder) =>
