@@ -26,17 +26,13 @@ export interface LineOptions {
   readonly delimiter?: Uint8Array | undefined;
   /** Maximum length of a line, in bytes. Default: no limit. */
   readonly lengthBytesMax?: number;
+  /** Whether a longer line is shortened, to a little more than that. Default: it is an error. */
+  readonly shortensLines?: boolean;
 }
 
-/** The input has a zero byte at its start, so splitting it at line feeds would give garbage. */
+/** Splitting the input at line feeds would give garbage. The message has the cause. */
 export class NotTextError extends Error {
   override readonly name = "NotTextError";
-  constructor(position: number) {
-    super(
-      `byte ${position + 1} of the input is zero, so it is not UTF-8 text: ` +
-        "decompress it if it is compressed, or convert it if it is UTF-16",
-    );
-  }
 }
 
 /**
@@ -55,6 +51,7 @@ export class LineReader {
   readonly #delimiter: string;
   readonly #isText: boolean;
   readonly #lengthBytesMax: number;
+  readonly #shortensLines: boolean;
   /** `bytes` is the filled part of this buffer. */
   #buffer: Uint8Array = this.bytes;
   /** Start of the next line. */
@@ -66,10 +63,11 @@ export class LineReader {
   #textAt = 0;
   #isFinished = false;
 
-  constructor({ delimiter, lengthBytesMax = Infinity }: LineOptions = {}) {
+  constructor({ delimiter, lengthBytesMax = Infinity, shortensLines = false }: LineOptions = {}) {
     this.#delimiter = latin1Of(delimiter ?? NEWLINE);
     this.#isText = delimiter === undefined;
     this.#lengthBytesMax = lengthBytesMax;
+    this.#shortensLines = shortensLines;
   }
 
   /** The number of bytes after the last line. */
@@ -94,7 +92,11 @@ export class LineReader {
     this.#textAt = 0;
     if (!this.#isText || this.number > 0) return;
     const zeroAt = this.bytes.subarray(0, PROBE_BYTES).indexOf(0);
-    if (zeroAt >= 0) throw new NotTextError(zeroAt);
+    if (zeroAt < 0) return;
+    throw new NotTextError(
+      `byte ${zeroAt + 1} of the input is zero, so it is not UTF-8 text: ` +
+        "decompress it if it is compressed, or convert it if it is UTF-16",
+    );
   }
 
   /** Marks the end of the input. Any bytes after the last delimiter then form a final line. */
@@ -105,6 +107,7 @@ export class LineReader {
   /**
    * Advances to the next line. Returns false if it needs more input.
    * @throws {RangeError} as soon as a line exceeds `lengthBytesMax`.
+   * @throws {NotTextError} if the lines of a text end with only CR.
    */
   next(): boolean {
     const { bytes } = this;
@@ -113,8 +116,19 @@ export class LineReader {
       bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf;
     const start = hasMark ? 3 : this.#next;
     const end = found < 0 ? bytes.length : found;
-    if (end - start > this.#lengthBytesMax) {
-      throw new RangeError(`The line exceeds the limit of ${this.#lengthBytesMax} bytes.`);
+    const isLong = end - start > this.#lengthBytesMax;
+    if (found < 0 && this.number === 0 && this.#isText && (isLong || this.#isFinished)) {
+      if (bytes.subarray(0, end - 1).includes(CARRIAGE_RETURN)) {
+        throw new NotTextError("the input has CR, but no LF: convert it with tr '\\r' '\\n'");
+      }
+    }
+    if (isLong) {
+      if (!this.#shortensLines) {
+        throw new RangeError(`The line exceeds the limit of ${this.#lengthBytesMax} bytes.`);
+      }
+      // The last bytes may be the start of a delimiter. One more byte stays, in case it is a CR.
+      const keptFrom = found < 0 && !this.#isFinished ? this.#searched : end;
+      if (this.#maybeDrop(start + this.#lengthBytesMax + 2, keptFrom)) return this.next();
     }
     if (found < 0 && (!this.#isFinished || start === end)) return false;
     const isCrlf = this.#isText && found > start && bytes[found - 1] === CARRIAGE_RETURN;
@@ -123,6 +137,16 @@ export class LineReader {
     this.number++;
     this.#next = found < 0 ? end : end + this.#delimiter.length;
     this.#searched = this.#next;
+    return true;
+  }
+
+  /** Removes a part of the current line. Returns false if that part is empty. */
+  #maybeDrop(start: number, end: number): boolean {
+    if (end <= start) return false;
+    this.bytes = this.bytes.copyWithin(start, end).subarray(0, this.bytes.length - (end - start));
+    this.#searched = start;
+    this.#textAt = start;
+    this.#text = "";
     return true;
   }
 

@@ -73,7 +73,22 @@ Deno.test("LineReader splits like a naive implementation, however the stream is 
         : text.replace(/^\ufeff/, "").split(/\r?\n/);
       if (expected.at(-1) === "") expected.pop();
       const options = { delimiter: delimiter === undefined ? undefined : Buffer.from(delimiter) };
-      deepStrictEqual(split(text, size, options), expected);
+      const hasOnlyCr = !delimiter && !text.includes("\n") && /\r./s.test(text);
+      if (hasOnlyCr) throws(() => split(text, size, options), NotTextError);
+      else deepStrictEqual(split(text, size, options), expected);
+    },
+  ));
+});
+
+Deno.test("LineReader shortens long lines in the same way, however the stream is cut", async () => {
+  await fc.assert(fc.property(
+    fc.array(fc.string({ unit: fc.constantFrom("a", "b"), maxLength: 20, size: "max" })),
+    fc.constantFrom("\n", "\r\n"),
+    fc.integer({ min: 1, max: 30 }),
+    (lines, delimiter, size) => {
+      const options = { delimiter: Buffer.from(delimiter), lengthBytesMax: 5, shortensLines: true };
+      const text = lines.map((line) => line + delimiter).join("");
+      deepStrictEqual(split(text, size, options), lines.map((line) => line.slice(0, 7)));
     },
   ));
 });
