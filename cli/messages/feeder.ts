@@ -1,10 +1,10 @@
 /**
- * Reads the input of `put`, and adds its messages to a `Load`.
+ * Reads the input of `put`, and adds its pending lines to a `Load`.
  *
  * @module
  */
 
-import { ServerError, UnavailableError } from "../../client/common/errors.ts";
+import { rejectsRecord } from "../../client/producer/partition_producer.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { MAX_FRAME_BYTES_DEFAULT } from "../../wire/mod.ts";
 import { concatBytes, LineReader, untilAborted } from "../../world/mod.ts";
@@ -14,22 +14,27 @@ import { FailureError } from "../common/mod.ts";
 import { pause } from "../shell/signals.ts";
 import { ChangedInputError, type InputChecksum } from "./input_checksum.ts";
 import type { LineMessage } from "./json_lines.ts";
+import type { Ledger } from "./ledger.ts";
 import { lineParserOf } from "./line_records.ts";
 import { type Load, LoadError } from "./load.ts";
-import { type LoadRecorder, START_BYTES, startOf } from "./load_recorder.ts";
-import type { LoadFailure } from "./partition_load.ts";
-import type { Progress } from "./progress_file.ts";
-import type { Rejects } from "./rejects.ts";
+import { START_BYTES, startOf } from "./progress_choice.ts";
+import { decodeLines, type Progress } from "./progress_file.ts";
+import type { LoadFailure } from "./rejects.ts";
 import { encodeAll } from "./schemas.ts";
+import type { SearchedProgress } from "./unconfirmed_batches.ts";
 import type { PutFlags } from "../shell/message_flags.ts";
 
 /** JSON escapes a byte as at most six, so a line can be that much longer than its message. */
 const LONG_LINE_BYTES_MAX = 6 * MAX_FRAME_BYTES_DEFAULT;
+/** The file of rejects gets this many bytes of a longer line. */
+const EXCERPT_BYTES = 1000;
 /**
  * Ctrl-C also ends the program that writes to the pipe, perhaps within a line. So an unterminated
  * last line waits this long for the signal.
  */
 const SIGNAL_DELAY_MS = 20;
+/** The first line of an array of objects, or of an object on several lines. */
+const DOCUMENT_START = /^\s*(\[\s*(\{|$)|\{\s*$)/;
 
 /** Options of a {@link Feeder}. */
 export interface FeederOptions {
@@ -41,9 +46,15 @@ export interface FeederOptions {
   readonly topic: string;
   readonly http: WalrusClient["http"];
   readonly earlier: Progress;
+  /** The fields that identify this run's command. */
+  readonly identity: Pick<Progress, "flags" | "input">;
   readonly checksum: InputChecksum;
-  readonly recorder: LoadRecorder;
-  readonly rejects: Rejects | null;
+  readonly ledger: Ledger;
+  /** Whether tombstones have copies, because the topic is compacted and has grown. */
+  readonly hasCopies: boolean;
+  /** Searches for the earlier run's unconfirmed batches. */
+  readonly search: () => Promise<SearchedProgress[]>;
+  readonly warn: (text: string) => void;
 }
 
 /** Returns the bytes that end a record, or `undefined` for lines of text. */
@@ -51,40 +62,46 @@ export function delimiterOf(flags: PutFlags): Uint8Array | undefined {
   return flags.null ? Uint8Array.of(0) : flags.delimiter;
 }
 
+/** What a line gives. `null` is a blank line. */
+type Converted = LineMessage | Error | null;
+
 /** Owns the position in one input. */
 export class Feeder {
   readonly #load: Load;
   readonly #options: FeederOptions;
   readonly #lines: LineReader;
   readonly #parse: ReturnType<typeof lineParserOf>;
+  readonly #hasSchema: boolean;
   #start: Uint8Array = new Uint8Array(0);
-  /** The first line that the load hasn't taken. */
-  #nextLine = 1;
 
   constructor(load: Load, options: FeederOptions) {
-    const { flags } = options;
+    const { earlier, flags } = options;
     this.#load = load;
     this.#options = options;
     this.#parse = lineParserOf(flags);
+    this.#hasSchema = flags.keySchema !== undefined || flags.valueSchema !== undefined;
+    const mayReject = flags.rejects !== undefined || earlier.rejects !== null;
     this.#lines = new LineReader({
       delimiter: delimiterOf(flags),
-      lengthBytesMax: flags.json || flags.rejects ? LONG_LINE_BYTES_MAX : MAX_FRAME_BYTES_DEFAULT,
+      lengthBytesMax: flags.json || mayReject ? LONG_LINE_BYTES_MAX : MAX_FRAME_BYTES_DEFAULT,
+      shortensLines: mayReject,
     });
   }
 
   /** Returns why it stopped before the end of the input, or `null`. */
   async feed(onProgress: (bytes: number) => void, interrupted: Error): Promise<LoadFailure | null> {
-    const { earlier, input, isSingle, signal } = this.#options;
-    const stops = [signal, this.#load.failed.signal];
+    const { checksum, earlier, input, isSingle, ledger, signal } = this.#options;
+    const stops = [signal, this.#load.failed];
     const chunks = input.chunks[Symbol.asyncIterator]();
     const parts: Uint8Array[] = [];
     try {
-      await this.#load.begin();
+      if (checksum.isVerified) await this.#takeOver();
       for (let readBytes = 0;; onProgress(readBytes)) {
         // The next input could take hours.
         const reading = chunks.next();
         await untilAborted(stops, reading.catch(() => {}));
-        if (stops.some(({ aborted }) => aborted)) throw interrupted;
+        if (signal.aborted) throw interrupted;
+        this.#load.failed.throwIfAborted();
         const { done, value: chunk } = await reading;
         if (done) break;
         readBytes += chunk.length;
@@ -100,7 +117,10 @@ export class Feeder {
         }
       }
       if (isSingle) {
-        await this.#encodeAndAdd([{ line: 1, message: this.#parse(concatBytes(parts))! }]);
+        for await (const [, each] of this.#convert([1], () => concatBytes(parts))) {
+          if (each instanceof Error) throw each;
+          this.#load.add(1, each!);
+        }
       }
       if (this.#lines.restBytes > 0 && this.#lines.number > 0 && input.sizeBytes === Infinity) {
         await pause(SIGNAL_DELAY_MS, signal);
@@ -108,48 +128,49 @@ export class Feeder {
       }
       this.#lines.finish();
       await this.#addLines();
-      if (this.#load.isVerified) return null;
+      if (checksum.isVerified) return null;
       const lines = counted(this.#lines.number, "line");
       throw new ChangedInputError(
-        `The input has ${lines}, but the unfinished load has read ${earlier.check.lastLine}.`,
+        `The input has ${lines}, but the recorded load has read ${earlier.check.lastLine}.`,
       );
     } catch (error) {
       chunks.return?.().catch(() => {});
-      return { line: this.#nextLine, error: error as Error };
+      return { line: ledger.takenLine + 1, error: error as Error };
     }
   }
 
   #extendStart(chunk: Uint8Array): void {
     this.#start = concatBytes([this.#start, chunk.subarray(0, START_BYTES)]);
-    this.#options.recorder.set({ start: startOf(this.#start) });
+    this.#options.ledger.fields.start = startOf(this.#start);
   }
 
   /** Adds the complete lines that have been read. */
   async #addLines(): Promise<void> {
-    const { flags: { keySchema, valueSchema } } = this.#options;
-    const load = this.#load;
-    for (let isCut = true; isCut;) {
-      await load.begin();
-      if (load.failed.signal.aborted) throw load.failed.signal.reason;
-      const toEncode: Numbered[] | null = keySchema || valueSchema ? [] : null;
-      try {
-        isCut = this.#takeLines(toEncode);
-      } finally {
-        // An error of these lines takes precedence over that of a later one.
-        if (toEncode !== null) await this.#encodeAndAdd(toEncode);
-      }
-      await load.end(this.#nextLine - 1);
+    const { checksum, ledger } = this.#options;
+    while (!checksum.isVerified) {
+      if (!this.#scan({ isTaking: false })) return;
+      if (checksum.isVerified) await this.#takeOver();
     }
+    await this.#load.begin();
+    try {
+      this.#scan({ isTaking: !this.#hasSchema });
+    } finally {
+      // An error of these lines takes precedence over that of a later one.
+      if (this.#hasSchema) await this.#takeKept(range(ledger.takenLine, this.#lines.number));
+    }
+    await this.#load.end();
   }
 
   /**
-   * Takes lines up to the next one at which the checksum is compared. Returns whether it got there.
+   * Passes lines to the checksum, up to the next one at which that is compared. Returns whether it
+   * got there.
    */
-  #takeLines(toEncode: Numbered[] | null): boolean {
+  #scan({ isTaking }: { isTaking: boolean }): boolean {
     const { checksum, earlier } = this.#options;
     const lines = this.#lines;
     const { lastLineMax } = checksum;
-    const firstLine = this.#nextLine;
+    const firstLine = lines.number + 1;
+    let lastLine = 0;
     let partStart = 0;
     let partEnd = 0;
     let nextStart = 0;
@@ -157,72 +178,147 @@ export class Feeder {
       while (lines.number < lastLineMax && lines.next()) {
         const { bytes, end, number, start } = lines;
         if (number === firstLine) partStart = start;
-        if (number > earlier.line) this.#take(number, bytes.subarray(start, end), toEncode);
-        this.#nextLine = number + 1;
+        if (isTaking) {
+          const line = bytes.subarray(start, end);
+          this.#take(number, this.#maybeParse(line), line);
+        }
+        lastLine = number;
         partEnd = end;
         nextStart = bytes.length - lines.restBytes;
       }
     } finally {
-      const lastLine = this.#nextLine - 1;
       const bytes = lines.bytes.subarray(partStart, partEnd);
       const part = { bytes, lastDelimiter: lines.bytes.subarray(partEnd, nextStart), lastLine };
-      // ⛔ No await may come before this. The batches of these lines are recorded in a microtask.
-      if (lastLine >= firstLine) checksum.add(part, { isKept: lastLine > earlier.line });
+      // ⛔ No await may come before this, because a record of the ledger needs these lines.
+      if (lastLine > 0) checksum.add(part, { isKept: lastLine > earlier.line });
     }
     return lines.number === lastLineMax;
   }
 
-  #take(line: number, bytes: Uint8Array, toEncode: Numbered[] | null): void {
+  /** Settles the earlier run's batches, and then adds the other lines that it has left pending. */
+  async #takeOver(): Promise<void> {
+    const { checksum, earlier: { check }, hasCopies, identity, ledger, search } = this.#options;
+    const load = this.#load;
+    const repeats = [];
+    for (const { foundLines, isAbsent, ...progress } of await search()) {
+      const isTombstone = (line: number) => this.#parse(this.#sentLineAt(line))?.fields[1] === null;
+      const tombstones = hasCopies ? foundLines.filter(isTombstone) : [];
+      await load.copy(progress.partition, await this.#convertSent(tombstones));
+      ledger.onStored(foundLines);
+      ledger.partitions.set(progress.partition, progress);
+      const lines = decodeLines(progress.unconfirmed?.lines ?? "");
+      const messages = await this.#convertSent(lines);
+      if (lines.length > 0) {
+        repeats.push({ isAbsent, lines, messages, partition: progress.partition });
+      }
+    }
+    await ledger.start(identity);
+    for (const each of repeats) load.repeat(each);
+    await load.drain();
+    load.failed.throwIfAborted();
+    ledger.becomeTaking(checksum.wasCut ? check.lastLine : null);
+    if (checksum.wasCut) {
+      this.#options.warn(
+        `The earlier input has ended within line ${check.lastLine}. The whole line follows now, ` +
+          `but its first ${counted(check.cutBytes!, "byte")} may stay as a message or a reject.`,
+      );
+    }
+    const done = ledger.doneLines();
+    await this.#takeKept(range(ledger.takenLine, check.lastLine).filter((line) => !done.has(line)));
+    ledger.takenLine = check.lastLine;
+  }
+
+  /** Returns a line as the earlier run has read it. */
+  readonly #sentLineAt = (line: number): Uint8Array => {
+    const { checksum, earlier: { check } } = this.#options;
+    return checksum.lineAt(line).subarray(0, line === check.lastLine ? check.cutBytes : undefined);
+  };
+
+  /** Returns the messages of lines that the earlier run has sent. */
+  async #convertSent(lines: readonly number[]): Promise<LineMessage[]> {
+    return await Array.fromAsync(this.#convert(lines, this.#sentLineAt), ([line, each]) => {
+      if (each !== null && !(each instanceof Error)) return each;
+      if (each !== null && !isLineFault(each)) throw each;
+      throw new LoadError(
+        `Line ${line} may be stored, but is invalid now: ${each?.message}. Name the earlier version ` +
+          "of the schema. Or add --resend and --rejects, which may store some lines twice.",
+      );
+    });
+  }
+
+  async #takeKept(lines: readonly number[]): Promise<void> {
+    const { checksum, ledger } = this.#options;
+    for await (const [line, each] of this.#convert(lines, (line) => checksum.lineAt(line))) {
+      ledger.takenLine = line - 1;
+      this.#load.failed.throwIfAborted();
+      this.#take(line, each, checksum.lineAt(line));
+    }
+  }
+
+  /** Parses lines, and encodes them if the flags name a schema. */
+  async *#convert(
+    lines: readonly number[],
+    bytesOf: (line: number) => Uint8Array,
+  ): AsyncGenerator<[line: number, Converted]> {
+    const { flags, http: send, topic } = this.#options;
+    const parsed = lines.map((line) => this.#maybeParse(bytesOf(line)));
+    const isMessage = (each: Converted): each is LineMessage =>
+      each !== null && !(each instanceof Error);
+    const encoded = encodeAll(parsed.filter(isMessage), { flags, send, topic });
+    for (const [index, each] of parsed.entries()) {
+      const mustEncode = this.#hasSchema && isMessage(each);
+      yield [lines[index]!, mustEncode ? (await encoded.next()).value! : each];
+    }
+  }
+
+  #maybeParse(bytes: Uint8Array): Converted {
+    if (bytes.length > LONG_LINE_BYTES_MAX) {
+      const limit = `the limit of ${LONG_LINE_BYTES_MAX} bytes`;
+      return new FailureError(`the line exceeds ${limit}, so only its start is listed`);
+    }
     try {
-      const message = this.#parse(bytes);
-      if (message === null) return;
-      if (toEncode === null) this.#load.add(line, message);
-      else toEncode.push({ line, message });
+      return this.#parse(bytes);
+    } catch (error) {
+      return error as Error;
+    }
+  }
+
+  /** Adds a line to the load, or rejects it. @throws its error, if the load must stop. */
+  #take(line: number, converted: Converted, bytes: Uint8Array): void {
+    try {
+      if (converted instanceof Error) throw converted;
+      if (converted !== null) this.#load.add(line, converted);
     } catch (error) {
       this.#reject({ line, error: error as Error }, bytes);
     }
+    this.#options.ledger.takenLine = line;
   }
 
-  /** Saves an invalid line. @throws its error, if the load must stop. */
-  #reject(rejection: LoadFailure, bytes: Uint8Array): void {
-    const { earlier: { check, failedLine }, rejects } = this.#options;
-    const { error, line } = rejection;
-    const isInvalid = error instanceof FailureError || error.name === "InvalidRequestError" ||
-      (error instanceof ServerError && !(error instanceof UnavailableError) &&
-        error.code === "invalidRecord");
-    if (!isInvalid || error instanceof LoadError || error instanceof ChangedInputError) throw error;
-    // An earlier process has saved it, or else the checksum will not match.
-    if (line <= check.lastLine && line !== failedLine) return;
-    if (rejects === null) throw error;
-    rejects.add(rejection, bytes);
-  }
-
-  /** Adds messages, and encodes them if the flags name a schema. */
-  async #encodeAndAdd(numbered: readonly Numbered[]): Promise<void> {
-    const { checksum, flags, http, isSingle, topic } = this.#options;
-    const hasSchema = flags.keySchema || flags.valueSchema;
-    for (let index = 0; index < numbered.length; index++) {
-      const messages = numbered.slice(index).map(({ message }) => message);
-      try {
-        for await (
-          const each of hasSchema ? encodeAll(messages, { flags, send: http, topic }) : messages
-        ) {
-          this.#load.add(numbered[index]!.line, each);
-          index++;
-        }
-      } catch (error) {
-        const { line } = numbered[index]!;
-        const nextLine = this.#nextLine;
-        this.#nextLine = line;
-        if (isSingle) throw error;
-        this.#reject({ line, error: error as Error }, checksum.lineAt(line));
-        this.#nextLine = nextLine;
-      }
+  #reject({ error, line }: LoadFailure, bytes: Uint8Array): void {
+    const { flags, ledger } = this.#options;
+    if (!isLineFault(error)) throw error;
+    const excerpt = bytes.subarray(0, EXCERPT_BYTES);
+    const isJson = flags.json || flags.keyField || flags.timestampField || flags.valueSchema;
+    // Its last element would be the only line without a comma, and would be stored.
+    if (line === 1 && isJson && DOCUMENT_START.test(`${Buffer.from(excerpt)}`)) {
+      throw new LoadError(
+        "each line must be one JSON value, but the input looks like one document: " +
+          "convert an array with jq -c '.[]', and an object with jq -c",
+      );
     }
+    const listed = bytes.length > LONG_LINE_BYTES_MAX ? excerpt : bytes;
+    if (!ledger.maybeReject({ error, line }, listed)) throw error;
   }
 }
 
-interface Numbered {
-  readonly line: number;
-  readonly message: LineMessage;
+/** Whether only the line itself is at fault, so that other lines may still be stored. */
+function isLineFault(error: Error): boolean {
+  if (error instanceof LoadError || error instanceof ChangedInputError) return false;
+  return error instanceof FailureError || error.name === "InvalidRequestError" ||
+    rejectsRecord(error);
+}
+
+/** Returns the numbers after the first, up to the second. */
+function range(after: number, last: number): number[] {
+  return Array.from({ length: last - after }, (_, index) => after + 1 + index);
 }

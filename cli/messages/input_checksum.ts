@@ -9,7 +9,7 @@
  */
 
 import { crc32 } from "node:zlib";
-import { LineReader } from "../../world/mod.ts";
+import { bisect, concatBytes, LineReader } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 
 /** Copies of at least this size reuse their buffers, because large garbage is costly. */
@@ -24,6 +24,11 @@ export interface InputCheck {
   readonly checksum: number;
   /** A line that may change, and the checksum of the lines after it. */
   readonly exempt: { readonly line: number; readonly checksumAfter: number } | null;
+  /**
+   * The length of the last line, if the input has ended without a delimiter. The program that wrote
+   * the input may have failed there, so that line may be longer the next time.
+   */
+  readonly cutBytes?: number | undefined;
 }
 
 /** The check of a load that has read nothing. */
@@ -51,6 +56,8 @@ export class ChangedInputError extends FailureError {}
 export class InputChecksum {
   /** The size of the kept lines. */
   keptBytes = 0;
+  /** Whether the line with `InputCheck.cutBytes` is longer in this input. */
+  wasCut = false;
   readonly #delimiter: Uint8Array | undefined;
   readonly #kept: KeptLines[] = [];
   readonly #spares: ArrayBufferLike[] = [];
@@ -59,6 +66,7 @@ export class InputChecksum {
   #checksumAfter = 0;
   #checksum = 0;
   #lastLine = 0;
+  #cutBytes: number | undefined;
   #lastDelimiter: Uint8Array = NO_BYTES;
 
   constructor(
@@ -74,9 +82,11 @@ export class InputChecksum {
 
   /** The next call of {@link add} must not go beyond this line. */
   get lastLineMax(): number {
-    const { exempt, lastLine } = this.#expected ?? { exempt: null, lastLine: Infinity };
-    if (exempt === null || exempt.line <= this.#lastLine) return lastLine;
-    return Math.max(exempt.line - 1, this.#lastLine + 1);
+    if (this.#expected === null) return Infinity;
+    const { cutBytes, exempt, lastLine } = this.#expected;
+    // These lines are compared on their own.
+    const single = [exempt?.line, cutBytes && lastLine].find((line) => line! > this.#lastLine);
+    return single === undefined ? lastLine : Math.max(single - 1, this.#lastLine + 1);
   }
 
   /** Adds the next lines. @throws {ChangedInputError} */
@@ -87,7 +97,9 @@ export class InputChecksum {
     this.#checksum = continued(before, bytes);
     this.#lastLine = lastLine;
     this.#lastDelimiter = lines.lastDelimiter.slice();
-    if (isKept) {
+    this.#cutBytes = lines.lastDelimiter.length === 0 ? bytes.length : undefined;
+    const cutBytes = lastLine === this.#expected?.lastLine ? this.#expected.cutBytes : undefined;
+    if (isKept || cutBytes !== undefined) {
       const copy = { bytes: this.#copy(bytes), lastDelimiter: this.#lastDelimiter };
       this.#kept.push({ ...copy, before, bounds: null, firstLine, lastLine });
       this.keptBytes += bytes.length;
@@ -95,10 +107,16 @@ export class InputChecksum {
     if (this.#expected === null) return;
     const { checksum, exempt, lastLine: end } = this.#expected;
     const lastBefore = exempt === null ? end : exempt.line - 1;
-    if (lastLine === lastBefore && this.#checksum !== checksum) throw changed(1, lastBefore);
+    const known = cutBytes === undefined
+      ? bytes
+      : concatBytes([bytes, lines.lastDelimiter]).subarray(0, cutBytes);
+    this.wasCut = cutBytes !== undefined && cutBytes !== bytes.length;
+    if (lastLine === lastBefore && continued(before, known) !== checksum) {
+      throw changed(1, lastBefore);
+    }
     if (exempt !== null && firstLine > exempt.line) {
       const delimiter = firstLine === exempt.line + 1 ? NO_BYTES : before.delimiter;
-      this.#checksumAfter = continued({ checksum: this.#checksumAfter, delimiter }, bytes);
+      this.#checksumAfter = continued({ checksum: this.#checksumAfter, delimiter }, known);
     }
     if (lastLine < end) return;
     if (exempt && this.#checksumAfter !== exempt.checksumAfter) throw changed(exempt.line + 1, end);
@@ -114,19 +132,22 @@ export class InputChecksum {
     }
   }
 
-  /** The check of all lines so far. */
-  get check(): InputCheck {
-    return { lastLine: this.#lastLine, checksum: this.#checksum, exempt: null };
+  /** Returns the check of the lines up to this one. The next line must be kept, or not read yet. */
+  checkUpTo(lastLine: number): InputCheck {
+    if (lastLine === this.#lastLine) {
+      return { lastLine, checksum: this.#checksum, exempt: null, cutBytes: this.#cutBytes };
+    }
+    const part = this.#partWith(lastLine + 1);
+    const checksum = lastLine < part.firstLine
+      ? part.before.checksum
+      : continued(part.before, part.bytes.subarray(0, this.#boundsOf(part, lastLine).end));
+    return { lastLine, checksum, exempt: null };
   }
 
   /** Returns the check of the lines up to `lastLine`, except for a kept one. */
   checkWithout(line: number, lastLine: number): InputCheck {
-    const own = this.#partWith(line);
-    const { before, bytes, firstLine } = own;
-    const checksum = line === firstLine
-      ? before.checksum
-      : continued(before, bytes.subarray(0, this.#boundsOf(own, line - 1).end));
-    if (lastLine <= line) return { lastLine: line - 1, checksum, exempt: null };
+    const before = this.checkUpTo(line - 1);
+    if (lastLine <= line) return before;
     let checksumAfter = 0;
     for (const part of this.#kept) {
       const from = Math.max(part.firstLine, line + 1);
@@ -139,7 +160,8 @@ export class InputChecksum {
       );
       checksumAfter = continued({ checksum: checksumAfter, delimiter }, range);
     }
-    return { lastLine, checksum, exempt: { line, checksumAfter } };
+    const cutBytes = lastLine === this.#lastLine ? this.#cutBytes : undefined;
+    return { ...before, lastLine, exempt: { line, checksumAfter }, cutBytes };
   }
 
   /** Returns a kept line. */
@@ -150,7 +172,7 @@ export class InputChecksum {
   }
 
   #partWith(line: number): KeptLines {
-    return this.#kept.find(({ lastLine }) => line <= lastLine)!;
+    return this.#kept[bisect(this.#kept.length, (index) => this.#kept[index]!.lastLine < line)]!;
   }
 
   #boundsOf(part: KeptLines, line: number): { start: number; end: number } {
@@ -185,6 +207,6 @@ function continued({ checksum, delimiter }: KeptLines["before"], bytes: Uint8Arr
 
 function changed(firstLine: number, lastLine: number): Error {
   return new ChangedInputError(
-    `Lines ${firstLine} to ${lastLine} of the input differ from those of the unfinished load.`,
+    `Lines ${firstLine} to ${lastLine} of the input differ from those of the recorded load.`,
   );
 }

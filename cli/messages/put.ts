@@ -11,7 +11,7 @@ import { INTERNALS } from "../../client/internals.ts";
 import { OutcomeUnknownError } from "../../client/common/errors.ts";
 import type { HttpTransport } from "../../client/transport/http_transport.ts";
 import type { WalrusClient } from "../../client/mod.ts";
-import { initProducer, type ProducerInit } from "../../client/producer/producer.ts";
+import { initProducer } from "../../client/producer/producer.ts";
 import { retry, type RetryOptions } from "../../client/transport/retry.ts";
 import { withRecords } from "../../wire/batch_header.ts";
 import { splitPartition } from "../../wire/mod.ts";
@@ -24,12 +24,17 @@ import { withProgress } from "../common/progress.ts";
 import { printOk, type ShellDeps } from "../shell/parts.ts";
 import { delimiterOf, Feeder } from "./feeder.ts";
 import { ChangedInputError, InputChecksum, NO_CHECK } from "./input_checksum.ts";
-import { Load, type LoadOptions } from "./load.ts";
-import { currentBoot, LoadRecorder, START_BYTES, startOf, STREAM } from "./load_recorder.ts";
-import type { LoadFailure } from "./partition_load.ts";
-import type { Progress } from "./progress_file.ts";
-import { Rejects } from "./rejects.ts";
-import { mayDouble, searchBatches, type SearchDeps } from "./unconfirmed_batches.ts";
+import { Ledger } from "./ledger.ts";
+import { Load } from "./load.ts";
+import { type Choice, chooseProgress, START_BYTES, startOf } from "./progress_choice.ts";
+import { currentBoot, decodeLines, mayLackBatches, type Progress } from "./progress_file.ts";
+import { type LoadFailure, Rejects } from "./rejects.ts";
+import {
+  mayDouble,
+  searchBatches,
+  type SearchDeps,
+  type SearchedProgress,
+} from "./unconfirmed_batches.ts";
 import type { PutFlags } from "../shell/message_flags.ts";
 
 /** After a signal, the requests in flight have this long to complete, in milliseconds. */
@@ -53,276 +58,259 @@ export interface PutOptions {
   readonly signal: AbortSignal;
 }
 
+/** The command doesn't fit the recorded load. It has stored nothing. */
+class RefusalError extends FailureWithStepsError {
+  constructor(reason: string, ...steps: string[]) {
+    super(`Can't resume. ${reason}`, ["This run has stored nothing.", ...steps]);
+  }
+}
+
+const RESEND = "To continue, and perhaps store some lines twice, add --resend.";
+const RESTART = "To load all lines, also those that are stored, pass --restart instead.";
+
 /** Stores the input, and prints the result. @throws {FailureError | ClientError} */
 export async function put(client: WalrusClient, options: PutOptions): Promise<void> {
-  const { deps: { warn }, flags, inputName, isSingle, name, signal } = options;
-  const { topic } = splitPartition(name)!;
+  const { signal } = options;
   const canceled = new AbortController();
   const interrupted = new FailureError("Interrupted");
   let timer: ReturnType<typeof setTimeout> | undefined;
   const onSignal = () => timer = setTimeout(() => canceled.abort(interrupted), DRAIN_MS);
   signal.addEventListener("abort", onSignal);
   try {
-    const { transport, ...limits } = client[INTERNALS].senderDeps;
-    const send: HttpTransport["send"] = (request, sendOptions) =>
-      transport.send(request, { ...sendOptions, signal: canceled.signal });
-    const deps = { ...limits, transport: { send } };
-    canceled.signal.addEventListener("abort", () => deps.kafka.disconnect());
-    const retrying = { ...retryOptionsOf(limits, options), signal: canceled.signal };
-    const init = await initProducer(topic, { ...deps, ...retrying });
-    const { input, peek } = peekable(options.input);
-    const isResumed = flags.resume || flags.resend;
-    const mode = flags.restart ? "restart" : isResumed ? "resume" : "new";
-    const choice = { input: inputName, mode, path: flags.progress, peek, topic, warn } as const;
-    const rejects = flags.rejects === undefined
-      ? null
-      : new Rejects(flags.rejects, [inputName, flags.progress]);
-    using recorder = isSingle
-      ? new LoadRecorder(null, null, warn)
-      : await LoadRecorder.open({ ...choice, topicId: init.topicId });
-    const { consumer } = client[INTERNALS].tailDeps;
-    const job = new PutJob({
-      ...options,
-      interrupted,
-      recorder,
-      rejects,
-      sending: { deps, retry: retrying, crc32c: await crc32cFor(input) },
-      send: (request, sendOptions) => retry(() => send(request, sendOptions), retrying),
-      offsetsOf: (partition) =>
-        retry(async () => {
-          const [listed] = await consumer.offsets(`${topic}/${partition}`, undefined);
-          requireLastStableOffset(listed!);
-          return listed!;
-        }, retrying),
-    });
-    await job.load(input, init);
-    job.printResult();
+    await run(client, { ...options, canceled: canceled.signal, interrupted });
   } finally {
     signal.removeEventListener("abort", onSignal);
     clearTimeout(timer);
   }
 }
 
-interface PutJobOptions extends PutOptions, Pick<SearchDeps, "offsetsOf" | "send"> {
-  readonly interrupted: Error;
-  readonly recorder: LoadRecorder;
-  readonly rejects: Rejects | null;
-  readonly sending: Required<Pick<LoadOptions, "crc32c" | "deps" | "retry">>;
+async function run(
+  client: WalrusClient,
+  options: PutOptions & { readonly canceled: AbortSignal; readonly interrupted: Error },
+): Promise<void> {
+  const { canceled, deps: { output, warn }, flags, inputName, isSingle } = options;
+  const { partition, topic } = splitPartition(options.name)!;
+  const { senderDeps: { transport, ...limits }, tailDeps: { consumer } } = client[INTERNALS];
+  const sendOnce: HttpTransport["send"] = (request, sendOptions) =>
+    transport.send(request, { ...sendOptions, signal: canceled });
+  const deps = { ...limits, transport: { send: sendOnce } };
+  canceled.addEventListener("abort", () => deps.kafka.disconnect());
+  const retrying = { ...retryOptionsOf(limits, options), signal: canceled };
+  const send: HttpTransport["send"] = (request, sendOptions) =>
+    retry(() => sendOnce(request, sendOptions), retrying);
+  const offsetsOf = (partition: number) =>
+    retry(async () => {
+      const [listed] = await consumer.offsets(`${topic}/${partition}`, undefined);
+      requireLastStableOffset(listed!);
+      return listed!;
+    }, retrying);
+
+  const init = await initProducer(topic, { ...deps, ...retrying });
+  const { topicId } = init;
+  const { input, peek } = peekable(options.input);
+  using rejects = flags.rejects === undefined
+    ? null
+    : new Rejects(flags.rejects, [inputName, flags.progress]);
+  const fresh = freshProgress(topicId, options);
+  const choice: Choice = isSingle
+    ? { file: null, earlier: fresh }
+    : await chooseProgress({ flags, fresh, input: inputName, peek, topic, topicId, warn });
+  using _file = choice.file;
+  const { earlier } = choice;
+  requireSameLoad(earlier, { ...options, fresh });
+
+  const checksum = new InputChecksum({ delimiter: delimiterOf(flags), expected: earlier.check });
+  const ledger = new Ledger({ ...choice, input: checksum, rejects });
+  const crc32c = await crc32cFor(input);
+  const codec = flags.compression;
+  const load = new Load({
+    crc32c,
+    deps,
+    init,
+    ledger,
+    partition,
+    topic,
+    input: checksum,
+    retry: retrying,
+    keepsPartitions: flags.keepPartitions ?? false,
+    skipsRejected: rejects !== null,
+    compress: codec &&
+      ((batch) => withRecords(batch, { codec, convert: COMPRESSORS[codec], crc32c })),
+  });
+  const feeder = new Feeder(load, {
+    ...options,
+    checksum,
+    earlier,
+    input,
+    ledger,
+    topic,
+    warn,
+    identity: { flags: fresh.flags, input: inputName },
+    hasCopies: init.earlierCounts.length > 0,
+    http: (request, body) => send(request, { body }),
+    search: () => searchAll(earlier, { ...init, flags, offsetsOf, send, topic }),
+  });
+  const isSilent = !output.isErrorTerminal || isSingle ||
+    (input.sizeBytes === Infinity && Deno.stdin.isTerminal());
+  const failure = await withProgress(
+    { output, isSilent, totalBytes: input.sizeBytes },
+    async (onProgress) => {
+      const stop = await feeder.feed(onProgress, options.interrupted);
+      return ledger.isStarted ? await load.finish(stop) : stop;
+    },
+  );
+  const outcome = { ...options, ...choice, ledger, load };
+  if (failure !== null) throw isSingle ? failure.error : explain(failure, outcome);
+  printResult(outcome);
 }
 
-/** The outcome of one input. */
-interface Outcome {
-  readonly failure: LoadFailure | null;
-  /** `null` if the input was not found to be that of the unfinished load. */
-  readonly progress: Pick<Progress, "line" | "partitions"> | null;
+function freshProgress(topicId: string, options: PutOptions): Progress {
+  return {
+    topicId,
+    input: options.inputName,
+    flags: messageFlagsOf(options),
+    start: startOf(new Uint8Array(0)),
+    line: 0,
+    check: NO_CHECK,
+    done: [],
+    partitions: [],
+    storedCount: 0,
+    rejectedCount: 0,
+    rejects: null,
+    isEnded: false,
+    boot: options.flags.progress === undefined ? currentBoot() : null,
+  };
 }
 
-/** Owns the counts of one `put`. */
-class PutJob {
-  readonly #options: PutJobOptions;
-  readonly #topic: string;
-  /** By partition. */
-  readonly #counts: number[] = [];
-  #lastOffset = -1;
-
-  constructor(options: PutJobOptions) {
-    this.#options = options;
-    this.#topic = splitPartition(options.name)!.topic;
-  }
-
-  async load(input: Input, init: ProducerInit): Promise<void> {
-    const { flags, inputName, isSingle, recorder } = this.#options;
-    const outcome = await this.#run(input, {
-      earlier: recorder.earlier ?? this.#fresh(init),
-      init,
-    });
-    // If the export of a piped copy fails, its pipe ends like that of a complete one.
-    const mayBeCut = flags.json && inputName === STREAM && flags.progress === undefined;
-    if (outcome.failure === null) {
-      return mayBeCut ? recorder.keep(outcome.progress!) : recorder.remove();
-    }
-    throw isSingle ? outcome.failure.error : this.#explain(outcome);
-  }
-
-  #fresh({ partitionCount, producerId, topicId }: ProducerInit): Progress {
-    return {
-      topicId,
-      input: this.#options.inputName,
-      flags: messageFlagsOf(this.#options),
-      seed: Number(producerId.slice(-6)),
-      partitionCount,
-      start: startOf(new Uint8Array(0)),
-      line: 0,
-      check: NO_CHECK,
-      failedLine: null,
-      keySchemaId: null,
-      boot: null,
-      partitions: [],
-    };
-  }
-
-  async #run(input: Input, start: { earlier: Progress; init: ProducerInit }): Promise<Outcome> {
-    const { deps: { output }, flags, interrupted, isSingle, name } = this.#options;
-    const { recorder, rejects, send, sending } = this.#options;
-    const earlier = await this.#resumable(start.earlier, start.init);
-    recorder.set(earlier);
-    const checksum = new InputChecksum({ delimiter: delimiterOf(flags), expected: earlier.check });
-    const { crc32c } = sending;
-    const codec = flags.compression;
-    const load = new Load({
-      ...sending,
-      ...splitPartition(name)!,
-      init: start.init,
-      earlier,
-      input: checksum,
-      recorder,
-      hasKeySchema: flags.keySchema !== undefined,
-      keepsPartitions: flags.keepPartitions ?? false,
-      onRejected: rejects &&
-        ((rejection) => rejects.add(rejection, checksum.lineAt(rejection.line))),
-      compress: codec &&
-        ((batch) => withRecords(batch, { codec, convert: COMPRESSORS[codec], crc32c })),
-    });
-    const http: WalrusClient["http"] = (request, body) => send(request, { body });
-    const feeder = new Feeder(load, {
-      ...this.#options,
-      checksum,
-      earlier,
-      http,
-      input,
-      topic: this.#topic,
-    });
-    const isSilent = !output.isErrorTerminal || isSingle ||
-      (input.sizeBytes === Infinity && Deno.stdin.isTerminal());
-    return await withProgress(
-      { output, isSilent, totalBytes: input.sizeBytes },
-      async (onProgress) => {
-        const stop = await feeder.feed(onProgress, interrupted);
-        if (!load.isVerified) return { failure: stop, progress: null };
-        const outcome = await load.finish(stop);
-        if (outcome.failure !== null) recorder.start({ ...outcome.progress, boot: null });
-        for (
-          const { endOffset, partition, storedCount } of load.partitions.filter((each) => !!each)
-        ) {
-          if (storedCount > 0) {
-            this.#counts[partition] = (this.#counts[partition] ?? 0) +
-              storedCount;
-          }
-          this.#lastOffset = endOffset - 1;
-        }
-        return outcome;
-      },
+/** @throws {RefusalError} unless the command can continue the recorded load exactly. */
+function requireSameLoad(
+  earlier: Progress,
+  { flags, fresh, name }: PutOptions & { fresh: Progress },
+): void {
+  if (earlier.topicId !== fresh.topicId) {
+    throw new RefusalError(
+      `The recorded load is of another topic or cluster, or ${name} was deleted and created again.`,
+      RESTART,
     );
   }
-
-  /**
-   * Searches for the unconfirmed batches. @throws {FailureError} unless it can continue exactly.
-   */
-  async #resumable(earlier: Progress, init: ProducerInit): Promise<LoadOptions["earlier"]> {
-    const topic = this.#topic;
-    const { flags: { resend } } = this.#options;
-    if (earlier.topicId !== init.topicId) {
-      throw refusal(
-        `The topic ${topic} was deleted and created again, or is in another cluster, so it lacks the first lines.`,
-      );
-    }
-    const flags = messageFlagsOf(this.#options);
-    if (earlier.flags !== flags && earlier.check.lastLine > earlier.line) {
-      throw refusal(
-        `The unfinished load has other flags, so its lines had other partitions: ${earlier.flags}.`,
-      );
-    }
-    if (earlier.boot !== null && earlier.boot !== currentBoot() && !resend) {
-      throw refusal(
-        "The host has restarted during the load, so its progress file may lack the last batches.",
-        RESEND,
-      );
-    }
-    const deps = { ...this.#options, isCompacted: init.isCompacted, topic };
-    const partitions = [];
-    for (const each of earlier.partitions) partitions.push(await searchBatches(each, deps));
-    const doubtful = partitions.filter((each) => mayDouble(each, Date.now()));
-    if (doubtful.length > 0 && !resend) {
-      const lines = counted(unconfirmedCountOf({ partitions: doubtful }), "line");
-      throw refusal(`The cluster can no longer tell whether it has stored ${lines}.`, RESEND);
-    }
-    // The user accepts duplicates, so a rejection of these batches is final.
-    const accepted = partitions.map((each) => resend ? { ...each, isAbsent: true } : each);
-    return { ...earlier, flags, input: this.#options.inputName, partitions: accepted };
+  if (earlier.flags !== fresh.flags && (earlier.isEnded || earlier.check.lastLine > earlier.line)) {
+    throw new RefusalError(`The recorded load has other flags: ${earlier.flags}.`, RESTART);
   }
-
-  /** Says where the load stopped, what is stored, and how to continue. */
-  #explain({ failure, progress }: Outcome): Error {
-    const { error, line } = failure!;
-    const { flags, recorder, rejects } = this.#options;
-    if (error instanceof ChangedInputError) return refusal(error.message);
-    if (error instanceof NotTextError) {
-      return new FailureError(
-        `Nothing was stored: ${error.message}. To store the exact bytes, pass --delimiter or --whole.`,
-      );
-    }
-    const unit = delimiterOf(flags) ? "record" : "line";
-    const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
-    const text = `Stopped at ${unit} ${line}: ${reason}`;
-    const advice = !recorder.isResumable
-      ? "It can't be resumed, because it has no progress file."
-      : `To store each of the other ${unit}s once, repeat the command on the same input with --resume`;
-    if (progress === null) {
-      return new FailureWithStepsError(text, ["This run has stored nothing.", advice], {
-        cause: error,
-      });
-    }
-    const unknownCount = unconfirmedCountOf(progress);
-    const state = rejects === null ? "are stored" : `are stored, or saved in ${rejects.path}`;
-    const isAhead = progress.partitions.some(({ doneLine }) => doneLine > progress.line);
-    const facts = [
-      progress.line > 0 &&
-      `${unit[0]!.toUpperCase()}${unit.slice(1)}s 1 to ${progress.line} ${state}.`,
-      isAhead && `Other partitions have stored later ${unit}s.`,
-      unknownCount > 0 && `The outcome of ${counted(unknownCount, unit)} is unknown.`,
-    ].filter((fact) => fact !== false);
-    if (facts.length === 0) recorder.remove();
-    const steps = facts.length === 0 ? ["Nothing was stored."] : [facts.join(" "), advice];
-    const cause = unknownCount > 0 ? new OutcomeUnknownError(reason) : error;
-    return new FailureWithStepsError(text, steps, { cause });
-  }
-
-  printResult(): void {
-    const { deps: { output }, isSingle, rejects } = this.#options;
-    const counts = this.#counts.flatMap((count, partition) => ({ partition, count }));
-    if (isSingle) {
-      return printOk(output, ` partition ${counts[0]!.partition}, offset ${this.#lastOffset}`);
-    }
-    const count = counts.reduce((sum, each) => sum + each.count, 0);
-    if (output.isJson) {
-      return printOk(output, "", {
-        count,
-        partitions: counts,
-        ...rejects && { rejected: rejects.count },
-      });
-    }
-    const list = counts.map(({ count, partition }) => `${partition}: ${count}`).join(", ");
-    const stored = counts.some(({ partition }) => partition > 0)
-      ? `${count} (partition ${list})`
-      : count;
-    const rejected = rejects?.count ? `, and ${rejects.count} rejected: see ${rejects.path}` : "";
-    printOk(output, ` ${stored}${rejected}`);
+  if (mayLackBatches(earlier) && !flags.resend) {
+    throw new RefusalError(
+      "The host has restarted during the load, so its progress file may lack the last batches.",
+      RESEND,
+      RESTART,
+    );
   }
 }
 
-const RESEND = "To continue, and perhaps store some lines twice, add --resend.";
-
-function refusal(reason: string, ...steps: string[]): Error {
-  return new FailureWithStepsError(`Can't resume. ${reason}`, [
-    "This run has stored nothing.",
-    ...steps,
-    "To load all lines, also those that are stored, pass --restart instead.",
-  ]);
+/** Searches for the unconfirmed batches. @throws {RefusalError} if their fate stays unknown. */
+async function searchAll(
+  { partitions }: Progress,
+  deps: SearchDeps & { flags: PutFlags },
+): Promise<SearchedProgress[]> {
+  const all: SearchedProgress[] = [];
+  for (const each of partitions) all.push(await searchBatches(each, deps));
+  // The user accepts duplicates, so the lines that weren't found are simply pending.
+  if (deps.flags.resend) return all.map((each) => ({ ...each, unconfirmed: null }));
+  const doubtful = all.filter((each) => mayDouble(each, Date.now()))
+    .flatMap(({ unconfirmed }) => decodeLines(unconfirmed!.lines));
+  if (doubtful.length === 0) return all;
+  const lines = counted(doubtful.length, "line");
+  const reason = `The cluster can no longer tell whether it has stored ${lines}.`;
+  throw new RefusalError(reason, RESEND, RESTART);
 }
 
-function unconfirmedCountOf(progress: Pick<Progress, "partitions"> | null): number {
-  const counts = progress?.partitions.flatMap(({ unconfirmed }) => unconfirmed?.counts ?? []) ?? [];
-  return counts.reduce((sum, count) => sum + count, 0);
+interface Outcome extends Choice, PutOptions {
+  readonly ledger: Ledger;
+  readonly load: Load;
+}
+
+/** Says where the load stopped, what is stored, and how to continue. */
+function explain(
+  { error, line }: LoadFailure,
+  { earlier, file, flags, inputName, ledger }: Outcome,
+): Error {
+  if (error instanceof RefusalError) return error;
+  if (error instanceof ChangedInputError) {
+    if (earlier.input === inputName && !earlier.isEnded) {
+      return new RefusalError(error.message, RESTART);
+    }
+    const state = earlier.isEnded ? "finished" : "unfinished";
+    return new RefusalError(
+      `${error.message} That is the ${state} load of ${earlier.input}.`,
+      flags.progress === undefined
+        ? "This input has no recorded load. Omit --resume only if it was never loaded."
+        : "For new input, name another progress file, or add --restart.",
+    );
+  }
+  if (error instanceof NotTextError) {
+    return new FailureError(
+      `Nothing was stored: ${error.message}. To store the exact bytes, pass --delimiter or --whole.`,
+    );
+  }
+  const unit = delimiterOf(flags) ? "record" : "line";
+  const reason = /[.!?]$/.test(error.message) ? error.message : `${error.message}.`;
+  const text = `Stopped at ${unit} ${line}: ${reason}`;
+  const how = flags.progress !== undefined && !flags.restart
+    ? ""
+    : ` with --resume${flags.restart ? " instead of --restart" : ""}`;
+  const advice = file === null
+    ? "It can't be resumed, because it has no progress file."
+    : `To store each of the other ${unit}s once, repeat the command on the same input${how}`;
+  if (!ledger.isStarted) {
+    return new FailureWithStepsError(text, ["This run has stored nothing.", advice], {
+      cause: error,
+    });
+  }
+  const unknownCount = ledger.unconfirmedLines().length;
+  const { line: doneLine, rejectedCount } = ledger.fields;
+  const state = rejectedCount === 0 ? "are stored" : "are stored or rejected";
+  const isAhead = ledger.partitions.values().some((each) => each.doneLine > doneLine);
+  const facts = [
+    doneLine > 0 && `${unit[0]!.toUpperCase()}${unit.slice(1)}s 1 to ${doneLine} ${state}.`,
+    isAhead && `Other partitions have stored later ${unit}s.`,
+    unknownCount > 0 && `The outcome of ${counted(unknownCount, unit)} is unknown.`,
+  ].filter((fact) => fact !== false);
+  const steps = facts.length > 0
+    ? [facts.join(" "), advice]
+    : ["Nothing was stored.", ...ledger.fields.check.lastLine > 0 ? [advice] : []];
+  const cause = unknownCount > 0 ? new OutcomeUnknownError(reason) : error;
+  return new FailureWithStepsError(text, steps, { cause });
+}
+
+/** Prints the counts of this run. @throws {FailureError} if the load has only rejects. */
+function printResult(
+  { deps: { output, warn }, earlier, flags, isSingle, ledger, load }: Outcome,
+): void {
+  const stored = load.partitions.filter((each) => each !== undefined)
+    .filter(({ storedCount }) => storedCount > 0);
+  if (isSingle) {
+    return printOk(
+      output,
+      ` partition ${stored[0]!.partition}, offset ${stored[0]!.endOffset - 1}`,
+    );
+  }
+  const { line, rejectedCount, rejects, storedCount } = ledger.fields;
+  if (storedCount === 0 && rejectedCount > 0) {
+    const list = flags.rejects ?? rejects?.path ?? "the file of --rejects";
+    throw new FailureWithStepsError(
+      `Nothing was stored, and ${counted(rejectedCount, "line")} rejected: see ${list}.`,
+      flags.progress === undefined ? [] : ["To try these lines again, add --restart."],
+    );
+  }
+  if (earlier.isEnded && earlier.line === line && stored.length === 0) {
+    warn("This load had already finished.");
+  }
+  const partitions = stored.map(({ partition, storedCount: count }) => ({ partition, count }));
+  const count = partitions.reduce((sum, each) => sum + each.count, 0);
+  const rejected = rejectedCount - earlier.rejectedCount;
+  const list = partitions.map(({ count, partition }) => `${partition}: ${count}`).join(", ");
+  const places = partitions.some(({ partition }) => partition > 0) ? ` (partition ${list})` : "";
+  const more = rejected > 0 ? `, and ${rejected} rejected: see ${flags.rejects}` : "";
+  const fields = { count, partitions, ...flags.rejects !== undefined && { rejected } };
+  printOk(output, output.isJson ? "" : ` ${count}${places}${more}`, fields);
 }
 
 /** Returns the target and the flags that determine a line's message and partition. */
@@ -331,12 +319,13 @@ function messageFlagsOf({ flags, name }: PutOptions): string {
   const [delimiter, keySeparator] = [delimiterOf(flags), flags.keySeparator].map((bytes) =>
     bytes?.toHex()
   );
-  const keys = { key, keyField, keySeparator, keySchema };
+  // A resume may name another version of a schema.
+  const keys = { key, keyField, keySeparator, keySchema: keySchema && true };
   const values = {
     header,
     timestampField,
     tombstone: flags.tombstone,
-    valueSchema: flags.valueSchema,
+    valueSchema: flags.valueSchema && true,
   };
   return JSON.stringify({ name, delimiter, json, repartition, ...keys, ...values });
 }

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { rmSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import type { WalrusClient } from "../../client/mod.ts";
@@ -38,7 +39,10 @@ Deno.test("Any messages are equal after tail --json and put --json", () =>
             messages.map(([partition, each]) => client.produce(`${source}/${partition}`, each)),
           );
           const { code, out } = await cli(`tail ${source} --no-follow --json`);
-          assert.deepEqual([code, (await cli(`put ${copy} --json${codec}`, out)).code], [0, 0]);
+          assert.deepEqual(
+            [code, (await cli(`put ${copy} --json --restart${codec}`, out)).code],
+            [0, 0],
+          );
           for (const partition of [0, 1, 2]) {
             assert.deepEqual(
               await all(client, `${copy}/${partition}`),
@@ -80,7 +84,7 @@ Deno.test("put --json stops at what it doesn't understand, and names the line, f
   }));
 
 Deno.test("put takes keys, headers, tombstones and delimiters as its flags say", () =>
-  withCli(async ({ cli, client }) => {
+  withCli(async ({ cli, client, progress }) => {
     const cases: [string, string, unknown[]][] = [
       ["", "\ufeffa\r\n\r\nb\rc", [[null, "a"], [null, ""], [null, "b\rc"]]],
       [" --delimiter \\n", "\ufeffa\r\n\0", [[null, "\ufeffa\r"], [null, "\0"]]],
@@ -103,12 +107,13 @@ Deno.test("put takes keys, headers, tombstones and delimiters as its flags say",
     ];
     for (const [index, [flags, input, expected]] of cases.entries()) {
       await client.createTopic(`t${index}`);
+      rmSync(progress, { force: true });
       const { code, error } = await cli(`put t${index}${flags}`, input);
       assert.equal(code, 0, error);
       assert.deepEqual(await pairs(client, `t${index}`), expected, flags);
     }
     await cli(
-      "put t0 --json -H b=2",
+      "put t0 --json --restart -H b=2",
       '{"text":"","timestamp_ms":-1,"headers":[{"name":"a","text":"1"}]}',
     );
     const last = (await all(client, "t0")).at(-1)!;
@@ -124,6 +129,8 @@ Deno.test("put refuses input that it can't store exactly, and stores nothing", (
       ["put t", gzipSync("a\nb\n"), /Nothing was stored: byte \d+ of the input is zero/],
       ["put t", Buffer.from("\ufeffa\nb\n", "utf16le"), /UTF-16/],
       ["put t", new Uint8Array(17 << 20).fill(97), /line 1: The line exceeds the limit/],
+      ["put t", "a\rb\r", /has CR, but no LF/],
+      ["put t --key-field id --rejects /dev/null", '[\n{"id":1}\n]\n', /like one document/],
       ["put t -f other", "a", /Expected one file/],
       ["put t -K :", "a", /key separator ":" is missing/],
       ["put t --key-field id", '{"id":{}}', /"id" has the value \{\}/],

@@ -1,43 +1,98 @@
 /**
  * The file of `put --rejects`. For each line of the input that can't be stored, it has a JSON
- * object with `line`, `reason`, and `text` or `base64`.
+ * object with `run`, `line`, `reason`, and `text` or `base64`.
+ *
+ * `run` identifies the process, because several loads may share the file. A kill can come between
+ * a write to this file and its record in the progress. The next run then finds those entries.
  *
  * @module
  */
 
 import { isUtf8 } from "node:buffer";
 import * as fs from "node:fs";
-import { systemReason, UsageError } from "../common/mod.ts";
-import { LoadError } from "./load.ts";
-import { isSameFile } from "./load_recorder.ts";
-import type { LoadFailure } from "./partition_load.ts";
+import { dirname, resolve } from "node:path";
+import { readLines } from "../../world/mod.ts";
+import { openFile } from "../common/input_file.ts";
+import { FailureError, systemReason, UsageError, writeAll } from "../common/mod.ts";
+import { isSameFile } from "./progress_choice.ts";
+import type { Progress } from "./progress_file.ts";
 
-/** Appends to the file, so that a resumed load keeps the earlier lines. */
-export class Rejects {
-  count = 0;
+/** A line that is not known to be stored, and why. */
+export interface LoadFailure {
+  readonly line: number;
+  readonly error: Error;
+}
 
-  /** @param others The input and the progress file. @throws {UsageError | LoadError} */
-  constructor(readonly path: string, others: readonly (string | undefined)[]) {
-    this.#append("");
-    if (others.some((other) => other !== undefined && isSameFile(path, other))) {
+/** Owns the entries that are not written yet. It appends, so that earlier entries stay. */
+export class Rejects implements Disposable {
+  readonly path: string;
+  readonly run: string = crypto.randomUUID().slice(0, 8);
+  readonly #file: Deno.FsFile;
+  #entries: { readonly line: number; readonly text: string }[] = [];
+
+  /** @param others The input and the progress file. @throws {UsageError | FailureError} */
+  constructor(path: string, others: readonly (string | undefined)[]) {
+    this.path = resolve(path);
+    const isOther = (other: string | undefined) =>
+      other !== undefined && (isSameFile(path, other) || resolve(other) === this.path);
+    if (others.some(isOther)) {
       throw new UsageError("--rejects must not be the input or the progress file.");
+    }
+    try {
+      this.#file = Deno.openSync(path, { append: true, create: true, mode: 0o600 });
+    } catch (cause) {
+      throw new FailureError(`Can't write ${path}: ${systemReason(cause)}.`, { cause });
     }
   }
 
-  /** @throws {LoadError} */
+  get hasEntries(): boolean {
+    return this.#entries.length > 0;
+  }
+
   add({ error, line }: LoadFailure, bytes: Uint8Array): void {
     const content = isUtf8(bytes)
       ? { text: `${Buffer.from(bytes)}` }
       : { base64: bytes.toBase64() };
-    this.#append(`${JSON.stringify({ line, reason: error.message, ...content })}\n`);
-    this.count++;
+    const entry = { run: this.run, line, reason: error.message, ...content };
+    this.#entries.push({ line, text: `${JSON.stringify(entry)}\n` });
   }
 
-  #append(text: string): void {
+  /** Writes and syncs all entries, or none. Returns their lines. Throws the file's errors. */
+  flush(): number[] {
+    const entries = this.#entries.splice(0).sort((a, b) => a.line - b.line);
+    const { isFile, size } = this.#file.statSync();
     try {
-      fs.appendFileSync(this.path, text);
-    } catch (cause) {
-      throw new LoadError(`Can't write ${this.path}: ${systemReason(cause)}.`, { cause });
+      writeAll(this.#file, Buffer.concat(entries.map(({ text }) => Buffer.from(text))));
+      if (isFile) this.#file.syncDataSync();
+    } catch (error) {
+      if (isFile) this.#file.truncateSync(size);
+      throw (error as Error).cause ?? error;
     }
+    if (isFile && size === 0 && Deno.build.os !== "windows") {
+      using directory = Deno.openSync(dirname(Deno.realPathSync(this.path)));
+      directory.syncSync();
+    }
+    return entries.map(({ line }) => line);
   }
+
+  [Symbol.dispose](): void {
+    this.#file.close();
+  }
+}
+
+/** Returns the lines that a run has listed. It removes a last entry that a kill has cut off. */
+export async function listedBy({ path, run }: NonNullable<Progress["rejects"]>): Promise<number[]> {
+  const stat = fs.statSync(path, { throwIfNoEntry: false });
+  if (!stat?.isFile()) return [];
+  const head = RegExp(`^\\{"run":"${run}","line":(\\d+),`);
+  const lines: number[] = [];
+  let atBytes = 0;
+  for await (const entry of readLines((await openFile(path)).chunks)) {
+    const line = head.exec(`${Buffer.from(entry.subarray(0, 64))}`)?.[1];
+    const isCut = atBytes + entry.length === stat.size;
+    if (line !== undefined && isCut) fs.truncateSync(path, atBytes);
+    else if (line !== undefined) lines.push(Number(line));
+    atBytes += entry.length + 1;
+  }
+  return lines.sort((a, b) => a - b);
 }

@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { dirname } from "node:path";
+import { crc32 } from "node:zlib";
+import { readProgress } from "./progress_file.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { withCli } from "../../tests/helpers/cli_run.ts";
-import { testSeeds } from "../../tests/helpers/world/mod.ts";
-import { SeededRandom } from "../../tests/sim/world/mod.ts";
 
 interface Row {
   key?: string;
@@ -24,104 +23,18 @@ async function stored(client: WalrusClient, topic: string): Promise<Row[]> {
   return messages.map((each) => ({ key: each.keyText()!, text: each.text()! }));
 }
 
-/** Forwards `bytesLeft` bytes to the node. Then it calls `onCut`, and nothing gets through. */
-async function startCutter(target: string, cut: { bytesLeft: number; onCut: () => void }) {
-  const sockets: Socket[] = [];
-  const server = createServer((client) => {
-    if (cut.bytesLeft <= 0) return client.destroy();
-    const node = connect(Number(target.split(":")[1]), "127.0.0.1");
-    sockets.push(client.on("error", () => {}), node.on("error", () => {}));
-    client.on("close", () => node.end());
-    node.on("data", (bytes) => cut.bytesLeft > 0 && client.write(bytes));
-    client.on("data", (bytes) => {
-      if (cut.bytesLeft <= 0) return client.destroy();
-      node.write(bytes);
-      cut.bytesLeft -= bytes.length;
-      if (cut.bytesLeft <= 0) cut.onCut();
-    });
-  });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  return {
-    address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
-    [Symbol.dispose]() {
-      server.close();
-      for (const socket of sockets) socket.destroy();
-    },
-  };
-}
-
-for (const seed of testSeeds(8)) {
-  Deno.test(`A load is exact or refused after kills, lost responses and edits (seed ${seed})`, () =>
-    withCli(async ({ cli, client, progress }) => {
-      const random = new SeededRandom(seed);
-      await client.createTopic("t", { partitions: random.pick([1, 2, 5]) });
-      const padding = " ".repeat(random.pick([0, 300, 3000]));
-      const rows: Row[] = Array.from(
-        { length: padding === "" ? 20_000 : 3_000_000 / padding.length },
-        (_, index) => ({ key: `k${random.below(20)}`, text: `${index}${padding}` }),
-      );
-      const input: (Row | string)[] = [...rows];
-      for (let left = random.below(3); left > 0; left--) {
-        const at = random.below(rows.length);
-        input[at] = random.pick(["{", { ...rows[at]!, ...FAR_FUTURE }]);
-      }
-      for (let runs = 0;; runs++) {
-        assert(runs < 40, "the load makes progress");
-        let atKill: string | null = null;
-        const cut = {
-          bytesLeft: runs < 5 ? 300 + random.below(random.pick([500, 1_500_000])) : Infinity,
-          onCut: () => atKill = fs.existsSync(progress) ? fs.readFileSync(progress, "utf8") : "",
-        };
-        using cutter = await startCutter(client.address!, cut);
-        const hasProgress = fs.statSync(progress, { throwIfNoEntry: false })?.size;
-        const command = `put t --json${hasProgress ? " --resume" : ""}`;
-        const timeout = runs < 5 ? "300ms" : "60s";
-        const { code, error } = await cli(command, linesOf(input), {
-          address: cutter.address,
-          timeout,
-        });
-        if (atKill !== null && (code === 0 || random.chance(0.7))) {
-          // The process has died at the cut, perhaps long ago, and within a record.
-          const aged = (atKill as string).replaceAll(/"sinceMs":\d+/g, '"sinceMs":0');
-          fs.writeFileSync(progress, random.pick([atKill, aged, aged && `${aged}{"line":9`]));
-          continue;
-        }
-        if (code === 0) break;
-        const at = Number(/Stopped at line (\d+): (timestamp|"\{")/.exec(error)?.[1]) - 1;
-        if (Number.isNaN(at) || /is unknown/.test(error)) {
-          assert(runs < 5, error);
-          continue;
-        }
-        if (at > 0) {
-          const before = (await stored(client, "t")).length;
-          const edited = input.with(random.below(at), '{"key":"k","text":"-1"}').with(
-            at,
-            rows[at]!,
-          );
-          assert.match((await cli("put t --json --resume", linesOf(edited))).error, /differ/);
-          assert.equal((await stored(client, "t")).length, before);
-        }
-        input[at] = random.pick([rows[at]!, ""]);
-      }
-      const expected = input.filter((row) => typeof row !== "string");
-      assert.deepEqual(byKey(await stored(client, "t")), byKey(expected));
-      assert(!fs.existsSync(progress));
-    }));
-}
-
-Deno.test("An unfinished load asks for --resume, and refuses other input and a re-created topic", () =>
+Deno.test("An unfinished load refuses other input and a re-created topic", () =>
   withCli(async ({ cli, client, progress }) => {
     await client.createTopic("t", { partitions: 2 });
     const rows = Array.from({ length: 9 }, (_, at) => ({ key: `k${at % 4}`, text: `${at}` }));
     const broken = linesOf(rows.with(1, Object.assign({}, rows[1], FAR_FUTURE)));
-    assert.match((await cli("put t --json --resume", broken)).error, /No load into t is left/);
+    assert.match((await cli("put t --json --resume", broken)).error, /No load into t is recorded/);
     assert.match((await cli("put t --json", broken)).error, /Stopped at line 2.*later lines/s);
     const before = await stored(client, "t");
     const ahead = before.find(({ text }) => Number(text) > 1)!.key!;
     const cases: [string, string, RegExp][] = [
-      ["", linesOf(rows), /is unfinished.*--resume.*--restart/s],
       [" --resume", linesOf(rows.slice(0, 5)), /The input has 5 lines/],
-      [" --resume", linesOf(rows.toSpliced(3, 0, rows[0]!)), /Lines 3 to 9 of the input differ/],
+      [" --resume", linesOf(rows.toSpliced(3, 0, rows[0]!)), /Lines 3 to \d of the input differ/],
       [
         " --resume",
         linesOf(rows.with(1, { key: ahead, text: "1" })),
@@ -145,7 +58,7 @@ Deno.test("An unfinished load asks for --resume, and refuses other input and a r
     fs.writeFileSync(progress, stopped);
     await client.deleteTopic("t");
     await client.createTopic("t", { partitions: 2 });
-    assert.match((await cli("put t --json --resume", linesOf(rows))).error, /created again/);
+    assert.match((await cli("put t --json", linesOf(rows))).error, /created again/);
     assert.match((await cli("put t --json --restart", linesOf(rows))).out, /"count":9/);
   }));
 
@@ -166,11 +79,56 @@ Deno.test("put --rejects saves the lines that it or the node can't store, and go
     ]);
   }));
 
-Deno.test("A load without a progress file runs, and says so", () =>
-  withCli(async ({ cli, client }) => {
+Deno.test("put --progress starts, continues, does nothing, or refuses", () =>
+  withCli(async ({ cli, client, progress }) => {
     await client.createTopic("t");
-    const { error, out } = await cli("put t --progress /dev/null/progress", "a\n");
-    assert.deepEqual([out, /can't be resumed/.test(error)], ["OK 1\n", true]);
+    const runs: [input: string, expected: RegExp, flags?: string][] = [
+      ["a\n", /Nothing was stored. Can't write/, " --progress /dev/null/progress"],
+      ["a\nb", /^OK 2/],
+      ["a\nb", /^OK 0.*already finished/s],
+      ["a\nbc\nd\n", /^OK 2.*ended within line 2/s],
+      ["a\nbc\nd\ne\n", /^OK 1/],
+      ["x\nbc\nd\ne\n", /finished load.*another progress file/s],
+      ["a\nbc\nd\ne\n", /other flags/, " -k key"],
+    ];
+    for (const [input, expected, flags = ""] of runs) {
+      const { error, out } = await cli(`put t${flags}`, input);
+      assert.match(out + error, expected);
+    }
+    const texts = (await stored(client, "t")).map(({ text }) => text);
+    assert.deepEqual(texts, ["a", "b", "bc", "d", "e"]);
+    fs.writeFileSync(progress, new Uint8Array(100));
+    assert.match((await cli("put t", "a\n")).error, /is damaged.*--restart/s);
+  }));
+
+Deno.test("A load of 0.8.0 continues, unless it has sent later lines", () =>
+  withCli(async ({ cli, client, progress }) => {
+    await client.createTopic("t");
+    const { topicId } = await client.http<{ topicId: string }>("POST /v1/topics/t/producers");
+    const check = { lastLine: 1, checksum: crc32("a"), exempt: null };
+    const common = { version: 1, topicId, input: "-", flags: "", line: 1, check, boot: null };
+    for (const [doneLine, expected] of [[2, /load of 0.8.0/], [1, /^OK 1/]] as const) {
+      const partitions = [{ partition: 0, doneLine, endOffset: 1, unconfirmed: null }];
+      fs.writeFileSync(progress, `${JSON.stringify({ ...common, partitions })}\n`);
+      const { error, out } = await cli("put t", "a\nb\n");
+      assert.match(out + error, expected);
+    }
+  }));
+
+Deno.test("Rejects are private, and listed once after a kill that precedes their record", () =>
+  withCli(async ({ cli, client, progress }) => {
+    await client.createTopic("t");
+    const rejects = `${progress}.rejects`;
+    const put = () => cli(`put t -K : --rejects ${rejects}`, "a\nb\n");
+    assert.match((await put()).error, /Nothing was stored, and 2 lines rejected/);
+    const whole = fs.readFileSync(rejects, "utf8");
+    assert.equal(fs.statSync(rejects).mode & 0o777, 0o600);
+    const killed = { ...readProgress(progress), version: 2, line: 0, isEnded: false };
+    fs.writeFileSync(progress, `${JSON.stringify({ ...killed, rejectedCount: 0 })}\n`);
+    fs.writeFileSync(rejects, whole.slice(0, -5));
+    assert.match((await put()).error, /2 lines rejected/);
+    const entries = fs.readFileSync(rejects, "utf8").trim().split("\n");
+    assert.deepEqual(entries.map((each) => JSON.parse(each).text), ["a", "b"]);
   }));
 
 Deno.test("put --progress overwrites neither the input nor a special file", () =>
@@ -197,10 +155,10 @@ Deno.test("put --rejects is neither the input, under any name, nor the progress 
 Deno.test("A resumed load doesn't call the rejected lines of an earlier run stored", () =>
   withCli(async ({ cli, client, progress }) => {
     await client.createTopic("t");
-    const input = linesOf(["{", { text: "a" }, '{"text":"b","partition":7}']);
+    const input = linesOf(["?", { text: "a" }, '{"text":"b","partition":7}']);
     for (const flag of ["--restart", "--resume"]) {
       const { error } = await cli(`put t --json --rejects ${progress}.rejects ${flag}`, input);
-      assert.match(error, /Lines 1 to 2 are stored, or saved in/);
+      assert.match(error, /Lines 1 to 2 are stored or rejected/);
     }
   }));
 

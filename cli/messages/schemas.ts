@@ -6,6 +6,7 @@
 
 import { decodeJsonBytes } from "../../client/common/json_bytes.ts";
 import type { WalrusClient } from "../../client/mod.ts";
+import { isRetriable } from "../../client/transport/http_transport.ts";
 import { fieldsOf, recordBytesMax } from "../../wire/record_writer.ts";
 import type * as api from "../../server/protocols/http/api.ts";
 import { errorMessage } from "../../world/mod.ts";
@@ -51,7 +52,7 @@ export async function* decodeAll(
   }
 }
 
-/** Encodes the JSON in the messages. It yields all that precede an invalid one. */
+/** Encodes the JSON in the messages. For each, it yields the result or the error. */
 export async function* encodeAll(
   messages: Iterable<LineMessage>,
   { flags: { keySchema, valueSchema }, send, topic }: {
@@ -59,7 +60,7 @@ export async function* encodeAll(
     topic: string;
     flags: SchemaFlags;
   },
-): AsyncGenerator<LineMessage> {
+): AsyncGenerator<LineMessage | Error, void> {
   const query = new URLSearchParams({
     ...keySchema && { keySchema },
     ...valueSchema && { valueSchema },
@@ -78,10 +79,15 @@ export async function* encodeAll(
       }),
     }));
   };
+  async function* encodeOrSplit(batch: LineMessage[]): AsyncGenerator<LineMessage | Error, void> {
+    const encoded = await encode(batch).catch((error: Error) => error);
+    if (!(encoded instanceof Error)) return yield* encoded;
+    if (batch.length === 1 || isRetriable(encoded)) return yield* batch.map(() => encoded);
+    yield* encodeOrSplit(batch.slice(0, batch.length >> 1));
+    yield* encodeOrSplit(batch.slice(batch.length >> 1));
+  }
   for (const batch of batchesOf(messages, ({ fields }) => recordBytesMax(fields))) {
-    const encoded = batch.length > 1 && await encode(batch).catch(() => null);
-    if (encoded) yield* encoded;
-    else for (const message of batch) yield* await encode([message]);
+    yield* encodeOrSplit(batch);
   }
 }
 

@@ -20,15 +20,20 @@ import {
   RECORD_COUNT_AT,
   SEQUENCE_MODULUS,
 } from "../../wire/batch_header.ts";
-import type { PartitionProgress, Unconfirmed } from "./progress_file.ts";
+import {
+  decodeLines,
+  encodeLines,
+  type PartitionProgress,
+  type Unconfirmed,
+} from "./progress_file.ts";
 
 /** A leader remembers a producer for at least five minutes. The rest is for reading the input. */
 const REMEMBERED_MS = 4 * 60_000;
 
 /** A partition's progress after the search. */
 export interface SearchedProgress extends PartitionProgress {
-  /** The number of messages after `doneLine` that were found. `unconfirmed` has the others. */
-  readonly foundCount: number;
+  /** The lines that were found. `unconfirmed` has the others. */
+  readonly foundLines: readonly number[];
   /** Whether the search has proven that those are not stored so far. */
   readonly isAbsent: boolean;
 }
@@ -56,8 +61,9 @@ export async function searchBatches(
   let { endOffset, unconfirmed } = progress;
   let foundCount = 0;
   let isAbsent = false;
+  if (unconfirmed === null) return { ...progress, foundLines: [], isAbsent };
+  const lines = decodeLines(unconfirmed.lines);
   try {
-    if (unconfirmed === null) return { ...progress, foundCount, isAbsent };
     const { endOffset: highWatermark, logStartOffset } = await deps.offsetsOf(partition);
     let offset = Math.max(endOffset, logStartOffset);
     // The offset before which no batch can be missing, other than those that were found.
@@ -90,7 +96,10 @@ export async function searchBatches(
     // The user may lack the right to read, or the messages were deleted meanwhile.
     if (!(error instanceof ServerError) || error.name === "UnavailableError") throw error;
   }
-  return { ...progress, endOffset, foundCount, isAbsent, unconfirmed };
+  const foundLines = lines.splice(0, foundCount);
+  const doneLine = Math.max(progress.doneLine, foundLines.at(-1) ?? 0);
+  unconfirmed &&= { ...unconfirmed, lines: encodeLines(lines) };
+  return { partition, doneLine, endOffset, foundLines, isAbsent, unconfirmed };
 }
 
 interface Header extends Pick<Unconfirmed, "baseSequence" | "producerEpoch" | "producerId"> {

@@ -40,7 +40,7 @@ export function putCommand(deps: ShellDeps): Command {
   return shellCommand(deps, {
     name: "put",
     summary: "Append a message, or many from a file.",
-    note: "If a load stops early, even by a kill, --resume stores the rest once.\n" +
+    note: "With --progress, repeat a load until it succeeds: each line is stored once.\n" +
       (isInteractive
         ? "Flags come before the message, which is stored as typed, without outer quotes."
         : "Retries end after --timeout. Without that flag, standard input waits for a node.\n" +
@@ -91,7 +91,7 @@ export function putCommand(deps: ShellDeps): Command {
     .addOption(
       option("--restart", "load all lines, although a load is unfinished", "resume", "resend"),
     )
-    .option("--progress <path>", "keep the load's progress in this file")
+    .option("--progress <path>", "start, continue or skip the load that this file records")
     .action(async (name: string, words: string[], flags: PutFlags) => {
       const path = pathOf(words, flags, deps);
       const isSingle = path === null || flags.whole === true;

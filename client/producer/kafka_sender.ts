@@ -173,11 +173,8 @@ export class KafkaSender {
     this.#loggingIn.add(connection);
     const response = await last;
     this.#loggingIn.delete(connection);
-    if (response === null) {
-      return `${
-        formatAddress(node.address)
-      } did not respond. If it is an HTTP proxy, pass its URL.`;
-    }
+    const address = formatAddress(node.address);
+    if (response === null) return `${address} did not respond. For an HTTP proxy, pass its URL.`;
     connection.options.timeoutMs = timeoutMs;
     const errorCode = response.int16();
     if (errorCode === ERROR_CODES.NONE) {

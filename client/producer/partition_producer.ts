@@ -22,7 +22,7 @@ import { isRetriable } from "../transport/http_transport.ts";
 import type { NewRecord } from "../common/message_types.ts";
 import { MessageCursor } from "../common/record_batch.ts";
 import { retry, type RetryOptions } from "../transport/retry.ts";
-import { copiesOf, type Deletion } from "./tombstone_copies.ts";
+import { type Deletion, sendCopies } from "./tombstone_copies.ts";
 import { type BatchProducer, SEQUENCE_MODULUS } from "../../wire/batch_header.ts";
 import { partitionOfKey } from "../../wire/key_partition.ts";
 import { fieldsOf, RecordWriter } from "../../wire/record_writer.ts";
@@ -70,16 +70,14 @@ export interface PartitionProducerOptions {
   readonly stopsAtFailure?: boolean;
   /** With `stopsAtFailure`: whether it goes on after an error for which {@link rejectsRecord}. */
   readonly skipsRejected?: boolean;
-  /** Called when `unconfirmed` has a new batch, before that is sent. */
-  readonly beforeSend?: () => void;
+  /** Called when `unconfirmed` has a new batch, which waits for it. Calls must resolve in order. */
+  readonly beforeSend?: () => Promise<void>;
   /** Default: {@link crc32cByTables}. */
   readonly crc32c?: Crc32c;
   /** Returns a compressed copy of a batch. */
   readonly compress?: ((batch: Uint8Array) => Uint8Array) | undefined;
   /** The batches of an earlier producer. The first records that are added must be theirs. */
   readonly unconfirmed?: UnconfirmedBatches | undefined;
-  /** Nothing is sent before it resolves. */
-  readonly ready?: Promise<void>;
 }
 
 /** Consecutive records of one waiter. */
@@ -230,7 +228,7 @@ export class PartitionProducer {
     this.#batches.push(batch);
     // Defer to a microtask, so that the records of one event loop turn share a batch.
     const send = this.#isSending ? () => this.#sendNew() : () => this.#sendAll();
-    void Promise.resolve(this.#options.ready).then(send);
+    void Promise.resolve().then(send);
     this.#isSending = true;
     return batch;
   }
@@ -299,27 +297,17 @@ export class PartitionProducer {
     const isFirst = batch.sent === null;
     const { bytes } = batch.sent ??= this.#seal(batch.writer);
     try {
+      if (isFirst && this.#options.beforeSend !== undefined) await this.#options.beforeSend();
       signal?.throwIfAborted();
-      if (isFirst) this.#options.beforeSend?.();
       const offset = await sender.send({ topic, partition, lane, bytes });
-      // KL3. After an error, the retry of the batch is a duplicate, and leads here again.
-      if (batch.deletions !== null) await this.#copy(batch.deletions.values());
+      // Copies follow their tombstone (rule KL3). If one fails, the batch is repeated. The leader
+      // acknowledges it as a duplicate, and the copies are sent again.
+      if (batch.deletions !== null) await sendCopies(batch.deletions.values(), this.#options);
       return offset;
     } catch (error) {
       this.#hasFailed = true;
       if (error instanceof OutcomeUnknownError) batch.unknown = error;
       throw error;
-    }
-  }
-
-  async #copy(deletions: Iterable<Deletion>): Promise<void> {
-    const { partition, sender, topic } = this.#options;
-    for (const copies of copiesOf(deletions, partition)) {
-      await sender.send({ ...copies, topic, lane: "copies" }).catch(({ message }: Error) => {
-        throw new OutcomeUnknownError(
-          `The messages are stored, but a deleted key may still have a value in partition ${copies.partition}: ${message}`,
-        );
-      });
     }
   }
 

@@ -9,6 +9,8 @@
 import { crc32cByTables } from "../../storage/common/crc32c.ts";
 import { partitionOfKey, TOMBSTONE_COPY_HEADER } from "../../wire/key_partition.ts";
 import { RecordWriter } from "../../wire/record_writer.ts";
+import { OutcomeUnknownError } from "../common/errors.ts";
+import type { BatchSender } from "./batch_sender.ts";
 
 /** A batch of copies ends after this many bytes, because it isn't split if a proxy rejects it. */
 const BATCH_BYTES_MAX = 32 * 1024;
@@ -21,8 +23,22 @@ export interface Deletion {
   readonly earlierCounts: readonly number[];
 }
 
+/** Copies tombstones that are stored in `partition`. @throws {OutcomeUnknownError} */
+export async function sendCopies(
+  deletions: Iterable<Deletion>,
+  { partition, sender, topic }: { partition: number; sender: BatchSender; topic: string },
+): Promise<void> {
+  for (const copies of copiesOf(deletions, partition)) {
+    await sender.send({ ...copies, topic, lane: "copies" }).catch(({ message }: Error) => {
+      throw new OutcomeUnknownError(
+        `The messages are stored, but a deleted key may still have a value in partition ${copies.partition}: ${message}`,
+      );
+    });
+  }
+}
+
 /** Yields the batches with the copies of tombstones that are stored in the partition `origin`. */
-export function* copiesOf(
+function* copiesOf(
   deletions: Iterable<Deletion>,
   origin: number,
 ): Generator<{ partition: number; bytes: Uint8Array }> {

@@ -86,7 +86,7 @@ Deno.test("A stream sends each line at once, and waits through an outage", () =>
     assert.deepEqual(values, ["before", "during", "after"]);
   }, { nodes: 1 }));
 
-Deno.test("A finished load of a file isn't resumed from the progress of an idle stream", () =>
+Deno.test("Without --progress, put tells finished, unfinished and unknown loads apart", () =>
   inFolder((folder) =>
     withCluster({}, async ({ cluster: { addresses } }) => {
       await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
@@ -103,7 +103,23 @@ Deno.test("A finished load of a file isn't resumed from the progress of an idle 
       fs.writeFileSync(`${folder}/input`, "a\n");
       assert.equal(await put(`-f ${folder}/input`).code, 0);
       const again = put(`-f ${folder}/input --resume`);
-      assert.equal(await again.code, 1, again.text);
+      assert.equal(await again.code, 0, again.text);
+      assert.match(again.text, /already finished/);
+      fs.writeFileSync(`${folder}/other`, "b\n");
+      const other = put(`-f ${folder}/other --resume`);
+      assert.equal(await other.code, 1);
+      assert.match(other.text, /has no recorded load/);
+      fs.writeFileSync(`${folder}/input`, "k:c\nd\n");
+      assert.equal(await put(`-f ${folder}/input -K :`).code, 1);
+      const unasked = put(`-f ${folder}/input -K :`);
+      assert.equal(await unasked.code, 1);
+      assert.match(unasked.text, /is unfinished.*--resume.*--restart/s);
+      const unrecorded = startCommand(`cli --addr ${addresses} put t -f ${folder}/other`, {
+        XDG_STATE_HOME: "/dev/null",
+      });
+      assert.equal(await unrecorded.code, 0);
+      assert.match(unrecorded.text, /can't be resumed/);
+      assert.equal((await client.offsets("t"))[0]!.lastStableOffset, 3);
     }, { nodes: 1 })
   ));
 

@@ -34,9 +34,15 @@ export interface CliBench {
 }
 
 /** Runs a test with a node, its client and its command line. */
-export function withCli(test: (bench: CliBench) => Promise<void>): Promise<void> {
+export function withCli(
+  test: (bench: CliBench) => Promise<void>,
+  world: Parameters<typeof startTestNode>[1] = {},
+): Promise<void> {
   return inFolder(async (folder) => {
-    await using node = await startTestNode({ maxSegmentEntries: 1e6, maxSegmentBytes: 2 ** 26 });
+    await using node = await startTestNode(
+      { maxSegmentEntries: 1e6, maxSegmentBytes: 2 ** 26 },
+      world,
+    );
     await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
     const progress = `${folder}/progress`;
     const hooks = { onWrite() {} };

@@ -76,7 +76,7 @@ const CLUSTER_FILES = [
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
   ...clusterFiles("server_certificates", "cli_login", "sink", "shared_connection", "topic_rules"),
   ...clusterFiles("hostile_names", "http_close", "foreign_directories", "suggested_commands"),
-  ...clusterFiles("put_kills", "closed_cluster"),
+  ...clusterFiles("put_kills", "put_resumes", "closed_cluster"),
 ];
 
 /** Builds the executable, and tests a cluster of it. */
