@@ -16,6 +16,7 @@ import {
 } from "../../client/producer/producer.ts";
 import { sendCopies } from "../../client/producer/tombstone_copies.ts";
 import { retry } from "../../client/transport/retry.ts";
+import { HASHES } from "../../server/features/compaction/key_lookup/write_order.ts";
 import { MAX_FRAME_BYTES_DEFAULT, partitionOfKey } from "../../wire/mod.ts";
 import { recordBytesMax } from "../../wire/record_writer.ts";
 import { counted } from "../../world/units.ts";
@@ -74,6 +75,8 @@ export class Load {
   readonly #seed: number;
   /** The line that the user may have corrected since the earlier run. */
   readonly #exemptLine: number | undefined;
+  /** The hashes that explain the partitions of all exported keys so far. */
+  #hashes: typeof HASHES = HASHES;
   #init: ProducerInit;
   #initMs: number = performance.now();
   /** The time of the current input, for messages without a timestamp. */
@@ -232,20 +235,29 @@ export class Load {
 
   /** Otherwise a key's later messages, its lookups and its deletes would miss this message. */
   #requireSamePlace({ fields, isExported, partition, partitionCount }: LineMessage): void {
-    const { partitionCount: count } = this.#init;
+    const { earlierCounts, isCompacted, partitionCount: count } = this.#init;
     const { topic } = this.#options;
-    const [key] = fields;
+    const [key, value] = fields;
     if (partitionCount !== undefined && partitionCount !== count) {
       throw new LoadError(
         `the source has ${counted(partitionCount, "partition")}, but ${topic} has ${count}. ` +
           "Pass --repartition to place the messages by key, or --keep-partitions",
       );
     }
-    if (!isExported || !key || partitionCount !== undefined) return;
-    if (partitionOfKey(key, count) === partition) return;
+    // The copy of a tombstone may be in any partition.
+    if (!isExported || !key || value === null) return;
+    if (partitionCount !== undefined && !isCompacted) return;
+    this.#hashes = this.#hashes.filter((hashOf) =>
+      [count, ...earlierCounts].some((each) => hashOf(key) % each === partition)
+    );
+    if (this.#hashes.length > 0) return;
     throw new LoadError(
       `the key belongs to another partition of ${topic}. ` +
-        "Pass --repartition to place the messages by key, or --keep-partitions",
+        (isCompacted
+          ? "If the source has grown, create the copy with the source's first partition count, " +
+            "and add partitions in the same steps. If its producers choose the partitions, pass"
+          : "Pass --repartition to place the messages by key, or") +
+        " --keep-partitions",
     );
   }
 

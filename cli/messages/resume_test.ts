@@ -162,6 +162,25 @@ Deno.test("A resumed load doesn't call the rejected lines of an earlier run stor
     }
   }));
 
+Deno.test("A copy of a compacted topic that has grown needs the same growth", () =>
+  withCli(async ({ cli, client }) => {
+    const keys = [..."abcdefgh"];
+    const settings = { "cleanup.policy": "compact" };
+    await client.createTopic("flat", { partitions: 4, settings });
+    for (const topic of ["source", "grown"]) {
+      await client.createTopic(topic, { settings });
+      if (topic === "source") {
+        await client.produceMany(topic, keys.map((key) => ({ key, value: "old" })));
+      }
+      await client.alterTopic(topic, { partitions: 4 });
+    }
+    await cli("put source -K :", keys.map((key) => `${key}:new\n`).join(""));
+    const { out } = await cli("tail source --no-follow --json");
+    assert.match((await cli("put flat --json --restart", out)).error, /If the source has grown/);
+    assert.equal((await cli("put grown --json --restart", out)).code, 0);
+    for (const key of keys) assert.equal((await client.lookup("grown", key))?.text(), "new");
+  }));
+
 Deno.test("An export is in partition order, and an import asks before it splits keys", () =>
   withCli(async ({ cli, client }) => {
     await client.createTopic("source", { partitions: 40 });
