@@ -12,6 +12,7 @@ import { ranges } from "../../client/consumer/tail.ts";
 import { splitPartition } from "../../wire/mod.ts";
 import { printableText } from "../../world/mod.ts";
 import { EXIT, FailureError, type Output, TIME_FORMS, UsageError } from "../common/mod.ts";
+import { watchOutputPipe } from "../common/pipe.ts";
 import type { ShellDeps } from "../shell/parts.ts";
 import type { PrintedMessage } from "./json_lines.ts";
 import { MessagePrinter } from "./printer.ts";
@@ -118,7 +119,7 @@ async function requireOffset(
   );
 }
 
-/** Prints the record batches of the topic. A group commits a range when it has been written. */
+/** Prints the record batches of the topic. A group commits a range once it has left the pipe. */
 async function printRanges(
   client: WalrusClient,
   { hasDecoding, name, sink, ...options }: TailOptions & {
@@ -128,6 +129,7 @@ async function printRanges(
   },
 ): Promise<void> {
   const { topic } = splitPartition(name)!;
+  const awaitPipe = options.group === undefined ? null : watchOutputPipe();
   const loop = ranges(client[INTERNALS].tailDeps, name, { ...options, autoCommit: true });
   for await (const range of loop) {
     const cursor = new MessageCursor(range.bytes, range);
@@ -142,6 +144,10 @@ async function printRanges(
     sink.printer.flush();
     for (const skipped of cursor.unreadable) options.onUnreadable!(skipped);
     freeIfLast(range.bytes);
+    const pipe = await awaitPipe?.(options.signal!);
+    // A reader that leaves before the last message may not have wanted all that it has read.
+    if (pipe?.isClosed && (!pipe.isRead || sink.left > 0)) throw new Deno.errors.BrokenPipe();
+    if (pipe?.isRead === false) break;
     if (sink.left > 0) continue;
     // Leaving the loop commits nothing of the current range.
     if (options.group !== undefined) await loop.commit(cursor);

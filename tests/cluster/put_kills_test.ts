@@ -1,8 +1,10 @@
 /** Interrupts `walrus cli put` with signals and by killing its node, and resumes it as advised. */
 
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import * as fs from "node:fs";
 import { WalrusClient } from "../../client/mod.ts";
+import { launchOptions } from "../../tools/local/local_node.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder, testSeeds } from "../helpers/world/mod.ts";
 import { SeededRandom } from "../sim/world/mod.ts";
@@ -137,3 +139,28 @@ Deno.test("A piped copy is resumed after its export has ended early", () =>
       }
     }, { nodes: 1 })
   ));
+
+Deno.test("tail --group doesn't commit what is still in the pipe", () =>
+  withCluster({}, async ({ cluster: { addresses } }) => {
+    await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
+    await client.createTopic("t");
+    await client.produce("t", Array.from({ length: 500 }, (_, index) => `${index}`));
+    const { args, program } = launchOptions(undefined);
+    const pipe = (flags: string, reader: string) => {
+      const script = `"$@" cli --addr ${addresses} tail t --group g ${flags} | ${reader}`;
+      const { status, stdout } = spawnSync("bash", [
+        "-o",
+        "pipefail",
+        "-c",
+        script,
+        "-",
+        program,
+        ...args,
+      ]);
+      return [status, `${stdout}`.trim()];
+    };
+    assert.deepEqual(pipe("--no-follow", "{ read x; echo $x; }"), [141, "0"]);
+    assert.deepEqual(pipe("-n 1", "{ read x; echo $x; }"), [0, "0"]);
+    assert.deepEqual(pipe("--no-follow", "{ sleep 1; wc -l; }"), [0, "499"]);
+    assert.deepEqual(pipe("--no-follow", "wc -l"), [3, "0"]);
+  }, { nodes: 1 }));

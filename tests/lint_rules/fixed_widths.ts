@@ -29,6 +29,7 @@ const HELPERS: readonly string[] = [
  */
 const REVIEWED: Readonly<Record<string, string>> = {
   "cli/bench/load.ts": "the number of requests in flight",
+  "cli/common/pipe.ts": "constants",
   "cli/common/terminal.ts": "the array is only used for waiting",
   "cli/process/debugger_signal.ts": "constants",
   "cli/process/garbage_collector.ts": "constants",
