@@ -78,7 +78,7 @@ export class IntakeWriter {
   /** Discards all records. */
   restart(salt: number): void {
     this.#view.setUint32(0, asU32(salt), true);
-    this.#checksum = this.#crc(this.bytes, 0, FILE_HEADER_BYTES, 0);
+    this.#checksum = headerChecksumOf(this.bytes, this.#crc);
     this.#names.clear();
     this.#finishedEnd = 0;
     this.end = FILE_HEADER_BYTES;
@@ -175,6 +175,14 @@ export async function readIntake(
   return found;
 }
 
+/**
+ * ⛔ 0.8.0 replays every round that is valid with seed 0, also beside a restored backup. So a file
+ * with an id uses seed 1.
+ */
+function headerChecksumOf(bytes: Uint8Array, crc: Crc32c): number {
+  return crc(bytes, 0, FILE_HEADER_BYTES, idOf(bytes) === LEGACY_INTAKE_ID ? 0 : 1);
+}
+
 function idOf(bytes: Uint8Array): number {
   const id = new DataView(bytes.buffer, bytes.byteOffset).getFloat64(ID_AT, true);
   return id < ID_MIN ? LEGACY_INTAKE_ID : id;
@@ -201,7 +209,7 @@ function decodeFile(
   if (bytes.length < FILE_HEADER_BYTES) return end;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const named: IntakeLog[] = [];
-  let checksum = crc(bytes, 0, FILE_HEADER_BYTES, 0);
+  let checksum = headerChecksumOf(bytes, crc);
   for (let at = FILE_HEADER_BYTES; at + ROUND_HEADER_BYTES <= bytes.length;) {
     const roundEnd = at + ROUND_HEADER_BYTES + view.getUint32(at + 4, true);
     end.hasEndMarker = roundEnd === at + INTAKE_END_BYTES && view.getUint32(at, true) === checksum;

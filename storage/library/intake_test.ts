@@ -73,6 +73,16 @@ Deno.test("The intake raises the format version until it is closed", async () =>
   assert.deepEqual(drive.names().filter((name) => name.startsWith("intake")), []);
 });
 
+Deno.test("The intake writes no round that 0.8.0 would replay after a restore", async () => {
+  const { append, drive } = await started();
+  await append();
+  drive.kill();
+  const bytes = drive.copyFile("intake-a");
+  const checksumWith = (seed: number) =>
+    crc32cByTables(bytes, 16, 20 + getU32(bytes, 16), crc32cByTables(bytes, 0, 12, seed));
+  assert.deepEqual([0, 1].map((seed) => checksumWith(seed) === getU32(bytes, 12)), [false, true]);
+});
+
 Deno.test("The intake takes a small append in the turn in which a large one is committed", async () => {
   const { append, walrus } = await started();
   await using _ = walrus;
