@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
-import { drain, newDrive, openWalrusOn } from "../../tests/helpers/storage/mod.ts";
+import { drain, newDrive, open, openWalrusOn } from "../../tests/helpers/storage/mod.ts";
 import { TINY_LIMITS } from "../../tests/helpers/storage/tiny_limits.ts";
 import type { SimDrive } from "../../tests/sim/world/mod.ts";
+import { crc32cByTables } from "../common/mod.ts";
+import { IntakeWriter, LEGACY_INTAKE_ID } from "../layout/mod.ts";
 import { INTAKE_LIMITS } from "./intake.ts";
 import type { Walrus } from "./walrus.ts";
 
@@ -60,3 +62,19 @@ for (const state of Object.keys(BACKUP_STATES)) {
     });
   }
 }
+
+Deno.test("Walrus.open() takes a read position of 0.8.0's intake only within the entries", async () => {
+  for (const [offset, expected] of [[20, []], [21, TEXTS]] as const) {
+    const drive = newDrive();
+    await backUp(drive, "a closed log");
+    await (await open(drive)).setIntakeId(LEGACY_INTAKE_ID);
+    drive.kill();
+    const writer = new IntakeWriter(1024, { crc: crc32cByTables, id: LEGACY_INTAKE_ID });
+    writer.restart(1);
+    writer.add("t/t", offset, new Uint8Array(0));
+    writer.finishRound();
+    drive.putFile("intake-a", writer.bytes);
+    await using restored = await openWalrusOn(drive, OPTIONS);
+    assert.deepEqual(await drain(restored, "t"), expected);
+  }
+});

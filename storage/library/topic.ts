@@ -201,11 +201,11 @@ export class Topic {
   /** Takes a read position from the intake of an earlier process. */
   async restorePosition(offset: number): Promise<void> {
     await this.#loadReadPosition();
-    // A power loss may have kept the position, and lost the entries before it.
-    const restored = Math.min(offset, this.#readableEndOffset);
-    if (restored <= this.#durableOffset) return;
-    this.#readOffset = restored;
-    this.#durableOffset = restored;
+    // ⛔ Ignore a position beyond the entries. A power loss has taken them, or a restore has left
+    // an intake of 0.8.0 behind, whose position would consume the whole backup.
+    if (offset <= this.#durableOffset || offset > this.#readableEndOffset) return;
+    this.#readOffset = offset;
+    this.#durableOffset = offset;
     this.isPositionInIntake = true;
   }
 
