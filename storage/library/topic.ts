@@ -273,6 +273,8 @@ export class Topic {
 
   /** Persists the read position. */
   async settle(): Promise<void> {
+    // Nothing has moved it. Queueing a step for 100,000 idle topics would take much memory.
+    if (this.#readQueue === EMPTY_QUEUE) return;
     await this.#enqueue(() => {
       this.#undoRejected();
       return { moved: this.#advanceTo(this.#readOffset) };
