@@ -52,6 +52,7 @@ import {
 } from "./parts.ts";
 import { counted, grouped } from "../../world/units.ts";
 import { changesTable, parseTarget, type ResetFlags, TARGET_NOTE } from "./offset_reset.ts";
+import { keyText } from "../../client/calls/job_listing.ts";
 import { redriveAll } from "../../client/queues/redrive_all.ts";
 
 const COUNTS = ["available", "in flight", "delayed", "retried", "dead letters", "lost"];
@@ -276,15 +277,19 @@ function deadLettersCommand(deps: ShellDeps): Command {
     examples: ["queues dead-letters mails senders", "queues dead-letters mails senders --after 50"],
   }).argument("<topic>").argument("<queue>")
     .option("--after <id>", "start after this dead letter", deadLetterOffset)
+    .option("--key <key>", "only the dead letters with this key")
     .option("--json", "print JSON, including a preview of each value")
     .clientAction(
       async (
         client,
         topic: string,
         queue: string,
-        { after, json }: { after?: number; json?: boolean },
+        { after, json, key }: { after?: number; json?: boolean; key?: string },
       ) => {
-        const path = queuePath([topic, queue, "dead-letters"], { after });
+        const path = queuePath([topic, queue, "dead-letters"], {
+          after,
+          key: key === undefined ? key : keyText(key),
+        });
         const page = await client.http<DeadLetterPage>(`GET ${path}`);
         const rows = page.deadLetters.map((
           { attempts, deadLetterOffset, offset, partition, reason, timestamp },

@@ -83,3 +83,32 @@ Deno.test("walrus cli queues redrive exits with 1 if the queue has no room for a
   });
   assert.match(await queues(node.address, "redrive t q --all", EXIT.failure), /4,000 +0 +1\n/);
 });
+
+Deno.test("walrus cli queues lists, cancels and runs jobs by key, and gives each outcome", async () => {
+  await using node = await startTestNode();
+  await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
+  const run = (command: string, exitCode: number = EXIT.ok) =>
+    queues(node.address, command, exitCode);
+  await client.register("t");
+  const later = { value: "remind \x1b[2J", delayMs: 3_600_000 };
+  await client.produceMany("t", [
+    { key: "a", value: "now" },
+    { key: "a", ...later },
+    { key: "b", ...later },
+  ]);
+  assert.match(await run("jobs t q --key b"), /0 +2 +delayed .* b +remind [^]*doesn't exist yet/);
+  const { jobs }: Jobs = JSON.parse(await run("acquire t q --within 50s --lease 1h --json"));
+  assert.match(await run("jobs t q -n 2"), /acquired[^]*delayed[^]*More jobs match/);
+  assert.doesNotMatch(await run("jobs t q --state delayed -n 2"), /acquired|More jobs|\p{Cc}\[/u);
+  assert.match(await run("cancel t q --key a", EXIT.failure), /0 +0 +running[^]*0 +1 +done +no/);
+  await run(`reject t q ${jobs[0]!.receipt}`);
+  assert.match(await run("cancel t q 0 1", EXIT.failure), /already cancelled/);
+  assert.match(await run("cancel t q 0 9", EXIT.failure), /no job at this offset/);
+  assert.match(await run("cancel t q --key c", EXIT.failure), /No job has this key/);
+  for (const rest of ["", " 0", " 0 2 --key b"]) await run(`cancel t q${rest}`, EXIT.usage);
+  const { ok, outcomes } = JSON.parse(await run("run t q --key b --json"));
+  assert.deepEqual([ok, outcomes[0].code, outcomes[0].mayHaveRun], [true, "done", false]);
+  assert.match(await run("jobs t q 0 2"), /^.*\n +0 +2 +available.*\n$/);
+  await until("it is written", async () => /rejected/.test(await run("dead-letters t q --key a")));
+  assert.doesNotMatch(await run("dead-letters t q --key b"), /rejected/);
+});

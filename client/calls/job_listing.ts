@@ -167,8 +167,8 @@ export async function decideByKey(
   return { outcomes: await decideJobs(http, { ...decision, jobs, topicId }), gaps };
 }
 
-/** `apiPath()` omits an empty parameter, which would select the jobs of all keys. */
-function keyText(key: string | Uint8Array): string {
+/** Returns a key as a query parameter. `apiPath()` omits an empty one, which selects all keys. */
+export function keyText(key: string | Uint8Array): string {
   if (typeof key === "string") return key === "" ? "0x" : key;
   return `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 }
