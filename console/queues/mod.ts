@@ -1,5 +1,5 @@
 /**
- * Queue pages: backlog, workers, pending messages and dead letters.
+ * Queue pages: backlog, workers, jobs and dead letters.
  *
  * @module
  */

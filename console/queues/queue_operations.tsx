@@ -25,11 +25,8 @@ import {
 } from "../api/mod.ts";
 import {
   ago,
-  Choice,
   type Column,
   count,
-  Field,
-  Input,
   LongTable,
   Notice,
   RequestDialog,
@@ -50,7 +47,7 @@ interface Props {
 
 /** The redrive, discard, seek and purge buttons, with their dialogs. */
 export function QueueActions({ onChange, queue }: Props): JSX.Element {
-  const [open, setOpen] = useState<"discard" | "job" | "purge" | "redrive" | "seek" | null>(null);
+  const [open, setOpen] = useState<"discard" | "purge" | "redrive" | "seek" | null>(null);
   const close = () => {
     setOpen(null);
     onChange();
@@ -63,10 +60,8 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
           <button type="button" onClick={() => setOpen("discard")}>Discard all…</button>
         </>
       )}
-      <button type="button" onClick={() => setOpen("job")}>Cancel or run a job…</button>
       <button type="button" onClick={() => setOpen("seek")}>Seek…</button>
       <button type="button" onClick={() => setOpen("purge")}>Purge…</button>
-      {open === "job" && <AnyJobDialog queue={queue} onClose={close} />}
       {open === "seek" && <SeekDialog queue={queue} onClose={close} />}
       {open === "purge" && (
         // The key makes the dialog count again when a partition fails or returns.
@@ -75,45 +70,6 @@ export function QueueActions({ onChange, queue }: Props): JSX.Element {
       {open === "discard" && <DiscardDialog queue={queue} onClose={close} />}
       {open === "redrive" && <RedriveAllDialog queue={queue} onClose={close} />}
     </>
-  );
-}
-
-/** Cancels or runs a job that the page doesn't list. */
-function AnyJobDialog(
-  { onClose, queue }: { queue: QueueDetails; onClose: () => void },
-): JSX.Element {
-  const [partition, setPartition] = useState("0");
-  const [offset, setOffset] = useState("");
-  const [action, setAction] = useState<"Drop job" | "Run now">("Drop job");
-  return (
-    <RequestDialog
-      title={`Cancel or run a job of ${queue.name}`}
-      action={action}
-      isDangerous={action === "Drop job"}
-      onClose={onClose}
-      path={pathOf(
-        queue,
-        "jobs",
-        partition || "0",
-        offset || "0",
-        action === "Run now" ? "run" : "cancel",
-      )}
-      version={useShown(identityOf(queue.version))}
-    >
-      <Field label="Partition">
-        <Input type="number" min={0} required value={partition} onText={setPartition} />
-      </Field>
-      <Field label="Offset" hint="To find it, search the topic's messages.">
-        <Input type="number" min={0} required autofocus value={offset} onText={setOffset} />
-      </Field>
-      <Choice
-        label="Action"
-        options={["Drop job", "Run now"]}
-        value={action}
-        onChange={setAction}
-      />
-      <p>A cancelled job is never delivered, and doesn't become a dead letter.</p>
-    </RequestDialog>
   );
 }
 

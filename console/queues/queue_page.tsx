@@ -9,8 +9,6 @@ import { useContext, useMemo, useState } from "preact/hooks";
 import {
   apiPath,
   HistoryContext,
-  type JobPage,
-  type ListedJob,
   mayWork,
   type QueueDetails,
   type QueueHistory,
@@ -20,26 +18,23 @@ import {
   usePolled,
 } from "../api/mod.ts";
 import {
-  ago,
   Chart,
   type Column,
   count,
   ItemPage,
   linkTo,
   Notice,
-  RequestDialog,
   type SettingEdits,
   shortCount,
   Table,
   useRoute,
-  useShown,
 } from "../ui/mod.ts";
 import { DeadLetters, QueueActions } from "./queue_operations.tsx";
 import { pathOf } from "../dead_letters/mod.ts";
 import { QueueSettings } from "./queue_settings.tsx";
 import { COUNT_COLUMNS, warningsOf } from "./queues_page.tsx";
-import { linkToMessage } from "../messages/mod.ts";
-import { heldJobsText, identityOf } from "../../server/common/message_count.ts";
+import { Jobs } from "./queue_jobs.tsx";
+import { heldJobsText } from "../../server/common/message_count.ts";
 
 const REFRESH_MS = 3000;
 const HISTORY_REFRESH_MS = 30_000;
@@ -51,30 +46,18 @@ const LINES = [
   ["deadLetters", "Dead letters", "--bad"],
 ] as const;
 
-/** The message and action of the open dialog. */
-interface Choice {
-  readonly job: ListedJob;
-  readonly action: "cancel" | "release" | "reject";
-}
-
-/** Shows a queue's counts, workers, oldest pending messages and dead letters. */
+/** Shows a queue's counts, workers, jobs and dead letters. */
 export function QueuePage({ name, topic }: { name: string; topic: string }): JSX.Element {
   const isWorker = mayWork(useMay(), { name, topic });
   const path = ["topics", topic, "queues", name];
   const polled = usePolled<QueueDetails>(apiPath(path), REFRESH_MS);
-  const pendingMessages = usePolled<JobPage>(
-    isWorker ? apiPath([...path, "jobs"]) : null,
-    REFRESH_MS,
-  );
-  const [selected, choose] = useState<Choice | null>(null);
+  const [changes, setChanges] = useState(0);
   const close = () => {
-    choose(null);
     polled.refresh();
-    pendingMessages.refresh();
+    setChanges((last) => last + 1);
   };
   const draft = useState<SettingEdits>({});
   const tab = useRoute().query.get("tab") ?? "";
-  const jobs = pendingMessages.value?.jobs;
   const actions = isWorker && polled.value && (
     <QueueActions
       queue={polled.value}
@@ -117,21 +100,12 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
                     rows={queue.workers}
                   />
                 )}
-                {isWorker && <h2>Oldest pending messages</h2>}
-                {pendingMessages.error !== null && (
-                  <Notice isWarning>{pendingMessages.error.message}</Notice>
-                )}
-                {jobs && (jobs.length === 0
-                  ? <p class="quiet">No pending messages to show.</p>
-                  : <Table kind="jobs" columns={jobColumns(topic, choose)} rows={jobs} />)}
+                {isWorker && <Jobs queue={queue} changes={changes} onChange={close} />}
                 {isWorker && queue.deadLetters > 0 && (
                   <DeadLetters
                     queue={queue}
                     onChange={close}
                   />
-                )}
-                {selected !== null && (
-                  <JobDialog selected={selected} jobs={jobs ?? []} queue={queue} onClose={close} />
                 )}
               </div>
             )}
@@ -175,110 +149,3 @@ const WORKER_COLUMNS: readonly Column<QueueDetails["workers"][number]>[] = [
   ["Worker", ({ worker }) => worker || "unknown"],
   ["In flight", ({ acquired }) => count(acquired), "number"],
 ];
-
-function jobColumns(topic: string, choose: (choice: Choice) => void): Column<ListedJob>[] {
-  const link = (job: ListedJob) => (
-    <a href={linkToMessage(topic, job)}>{job.partition}/{job.offset}</a>
-  );
-  const stateOf = ({ dueTime, state, worker }: ListedJob) =>
-    dueTime !== null ? `due ${ago(dueTime)}` : worker ? `acquired by ${worker}` : state;
-  const actions = (job: ListedJob) => (
-    <>
-      {job.state !== "available" && (
-        <button
-          type="button"
-          onClick={() => choose({ job, action: "release" })}
-        >
-          Release…
-        </button>
-      )}
-      {job.state !== "acquired" && (
-        <button
-          type="button"
-          onClick={() => choose({ job, action: "cancel" })}
-        >
-          Cancel…
-        </button>
-      )}
-      <button type="button" onClick={() => choose({ job, action: "reject" })}>Reject…</button>
-    </>
-  );
-  return [
-    ["Message", link],
-    ["Value", ({ preview }) => preview ?? <span class="quiet">none</span>],
-    ["State", stateOf],
-    ["Failed attempts", ({ attempts }) => count(attempts ?? 0), "number"],
-    ["Produced", ({ timestamp }) => ago(timestamp), "quiet"],
-    ["Action", actions],
-  ];
-}
-
-function JobDialog(
-  { jobs, onClose, queue, selected }: {
-    selected: Choice;
-    jobs: readonly ListedJob[];
-    queue: QueueDetails;
-    onClose: () => void;
-  },
-): JSX.Element {
-  const { action, job: { offset, partition } } = selected;
-  const job = useShown(
-    jobs.find((each) => each.offset === offset && each.partition === partition) ?? selected.job,
-  );
-  const path = pathOf(queue, "jobs", `${job.partition}`, `${job.offset}`, action);
-  const message = `message ${job.partition}/${job.offset}`;
-  const deadLetterTopic = queue.settings.find(({ name }) =>
-    name === "errors.deadletterqueue.topic.name"
-  )
-    ?.value;
-  const leaseWarning = job.state === "acquired" && (
-    <p>
-      The lease is revoked. This counts as a failed delivery attempt{action === "release" &&
-        ", unless it is the last one"}.
-    </p>
-  );
-  if (action === "cancel") {
-    return (
-      <RequestDialog
-        title={`Cancel ${message}?`}
-        action="Drop job"
-        isDangerous
-        path={path}
-        version={identityOf(job.version)}
-        onClose={onClose}
-      >
-        <p>The message is never delivered in this queue, and doesn't become a dead letter.</p>
-      </RequestDialog>
-    );
-  }
-  return action === "release"
-    ? (
-      <RequestDialog
-        title={`Release ${message}?`}
-        action="Release message"
-        path={path}
-        version={job.version}
-        onClose={onClose}
-      >
-        <p>The message becomes available for delivery immediately.</p>
-        {leaseWarning}
-      </RequestDialog>
-    )
-    : (
-      <RequestDialog
-        title={`Reject ${message}?`}
-        action="Reject message"
-        isDangerous={!deadLetterTopic}
-        path={path}
-        version={job.version}
-        onClose={onClose}
-      >
-        <p>
-          {deadLetterTopic
-            ? `The message is dead-lettered to ${deadLetterTopic}. You can redrive it later.`
-            : "This queue has no dead-letter topic, so the message will never be delivered again."}
-        </p>
-        {leaseWarning}
-      </RequestDialog>
-    );
-}

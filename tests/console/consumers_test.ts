@@ -123,7 +123,7 @@ const TASKS: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
     await page.getByText("also apply to queue senders of refunds").waitFor();
     await assertUsable(page, "new-queue");
     await button(page, "Create").click();
-    await page.getByText("No pending messages").waitFor();
+    await page.getByText("No pending jobs").waitFor();
     await page.getByRole("link", { name: "Settings" }).click();
     await page.getByLabel("share.delivery.count.limit").fill("3");
     await button(page, "Save changes").click();

@@ -99,16 +99,29 @@ async function use(t: Deno.TestContext, port: number, page: Page): Promise<void>
   await step("cancels and runs one of many delayed jobs", async () => {
     await client.register("reminders");
     const queue = client.queue("reminders", "q");
-    await client.produceMany("reminders", Array(1000).fill({ value: "x", delayMs: 3_600_000 }));
+    const jobOf = (id: number) => ({ key: `order-${id}`, value: `<i>${id}`, delayMs: 3_600_000 });
+    await client.produceMany("reminders", Array.from({ length: 1000 }, (_, id) => jobOf(id)));
     await client.http("POST /v1/topics/reminders/queues/q/acquire?waitMs=500");
     await open("queues/reminders/q");
-    for (const [offset, action] of [["500", "Drop job"], ["501", "Run now"]] as const) {
-      await click("Cancel or run a job…");
-      await dialog.getByLabel("Offset").fill(offset);
-      await dialog.getByLabel(action).check({ force: true });
-      await assertUsable(page, "cancel-job");
-      await confirm();
-    }
+    await page.getByText("not scanned yet: up to 950").waitFor();
+    await click("Newer jobs");
+    await page.getByRole("link", { name: "0/99", exact: true }).waitFor();
+    const find = async (fields: Record<string, string>, shown: string | RegExp) => {
+      for (const [label, text] of Object.entries(fields)) await page.getByLabel(label).fill(text);
+      await click("Find");
+      await page.getByText(shown).waitFor();
+    };
+    await find({ Key: "order-500" }, "<i>500");
+    await assertUsable(page, "find-job");
+    await click("Cancel…");
+    await dialog.getByText("order-500 <i>500").waitFor();
+    await assertUsable(page, "cancel-job");
+    await confirm();
+    await page.getByRole("cell", { name: "cancelled" }).waitFor();
+    await find({ Key: "", "In partition": "0", "At offset": "5010" }, "No job matches.");
+    await find({ "At offset": "501" }, "<i>501");
+    await click("Release…");
+    await confirm();
     assert.equal(await queue.cancel({ partition: 0, offset: 500 }), false);
     assert.equal(await queue.cancel({ partition: 0, offset: 502 }), true);
     assert.equal(await queue.runNow({ partition: 0, offset: 503 }), true);
