@@ -5,6 +5,8 @@
  * @module
  */
 
+import type { JobStatus, QueueNumbers } from "../../../server/features/queues/mod.ts";
+
 /**
  * Maximum clock drift of a node: a fraction of the elapsed time, plus a constant in milliseconds.
  */
@@ -27,9 +29,13 @@ export interface Delivery {
   heldUntilMs: number;
 }
 
+/** The times of a request and of its response. */
+type Interval = Pick<Delivery, "askedMs" | "gotMs">;
+
 interface Job {
-  /** Whether the producer received an acknowledgement. */
-  isStored: boolean;
+  readonly partition: number;
+  /** When the producer received its acknowledgement, and the time in the header. */
+  produced?: { atMs: number; dueMs: number };
   /** A request that is sent after `sinceMs` must not acquire the message before `dueMs`. */
   readonly promises: { sinceMs: number; dueMs: number; why: string }[];
   /** Also true if it may be cancelled. */
@@ -47,6 +53,8 @@ export function earliestEnd(startMs: number, lengthMs: number): number {
 /** The queue history of one simulation. `QueueLoad` writes to it. */
 export class QueueHistory {
   accepted = 0;
+  /** Number of jobs that the producer has tried to append. */
+  sent = 0;
   readonly #jobs: Map<string, Job> = new Map();
   /** The times of each partition's leader changes and recoveries. */
   readonly #changes: { partition: number; atMs: number; isFailover: boolean }[] = [];
@@ -59,13 +67,13 @@ export class QueueHistory {
   #job({ offset, partition }: { partition: number; offset: number }): Job {
     const key = `${partition}:${offset}`;
     const job = this.#jobs.get(key) ??
-      { isStored: false, promises: [], mayBeAccepted: false, deliveries: [] };
+      { partition, promises: [], mayBeAccepted: false, deliveries: [] };
     this.#jobs.set(key, job);
     return job;
   }
 
-  stored(place: { partition: number; offset: number }): void {
-    this.#job(place).isStored = true;
+  stored(place: { partition: number; offset: number }, produced: Required<Job>["produced"]): void {
+    this.#job(place).produced = produced;
   }
 
   leaderChanged(partition: number, change: { atMs: number; isFailover: boolean }): void {
@@ -130,6 +138,80 @@ export class QueueHistory {
     this.#job(delivery).promises.push({ ...promise, why });
   }
 
+  /** Checks a listed state. Call it when the response arrives. */
+  listed(status: JobStatus & { partition: number }, times: Interval): void {
+    const { offset, partition, state } = status;
+    const job = this.#job(status);
+    const fail = (why: string) =>
+      this.#onFailure(`job ${partition}:${offset} is listed as ${state}, but ${why}`);
+    const { ending, isDelayed, isHeld } = this.#knownOf(job, times);
+    if (ending === ACCEPTED && state !== "finished") fail(ending);
+    if (ending === CANCELLED && state !== "cancelled") fail(ending);
+    if (isDelayed && (state === "available" || state === "acquired")) fail("it is not due");
+    if (isHeld && state !== "acquired") fail("a worker holds it");
+    if ((state === "finished" || state === "cancelled") && !job.mayBeAccepted) {
+      fail("nobody has accepted or cancelled it");
+    }
+  }
+
+  /** Checks the counts of all partitions against their bounds. Call it when they arrive. */
+  counted(counts: QueueNumbers, times: Interval): void {
+    const {
+      acquired,
+      available,
+      availableMax = 0,
+      availableMin = 0,
+      deadLetters,
+      deadLettersPending,
+      delayed,
+    } = counts;
+    const known = [...this.#jobs.values()].map((job) => this.#knownOf(job, times));
+    const countOf = (test: (each: typeof known[number]) => boolean) => known.filter(test).length;
+    const pendingMin = countOf(({ isPending }) => isPending);
+    const pendingMax = this.sent - countOf(({ ending }) => ending !== undefined);
+    const delayedMin = countOf(({ isDelayed, isPending }) => isPending && isDelayed);
+    const others = acquired + delayed + deadLetters + deadLettersPending;
+    const rules = {
+      [`at least ${pendingMin} jobs are pending`]: available + others >= pendingMin,
+      [`at most ${pendingMax} jobs are pending`]: availableMin + others <= pendingMax,
+      [`at least ${delayedMin} jobs are delayed`]:
+        delayed + availableMax - availableMin >= delayedMin,
+      "more jobs are acquired": acquired >= countOf(({ isHeld }) => isHeld),
+    };
+    const text = JSON.stringify({
+      availableMin,
+      availableMax,
+      acquired,
+      delayed,
+      deadLetters,
+      deadLettersPending,
+    });
+    for (const [rule, holds] of Object.entries(rules)) {
+      if (!holds) this.#onFailure(`the counts are ${text}, but ${rule}`);
+    }
+  }
+
+  /** Returns what is certain about a job during the whole of a request that has just ended. */
+  #knownOf(
+    job: Job,
+    times: Interval,
+  ): { ending: string | undefined; isPending: boolean; isDelayed: boolean; isHeld: boolean } {
+    const { askedMs, gotMs } = times;
+    const { deliveries, mayBeAccepted, mayRunEarly, partition, produced } = job;
+    const isKnown = (sinceMs: number) =>
+      sinceMs < askedMs && !this.#mayBeUnknown({ askedMs, partition }, sinceMs);
+    const promises = job.promises.filter(({ sinceMs }) => isKnown(sinceMs));
+    const delays = [...promises.filter(({ dueMs }) => dueMs < Infinity), produced ?? { dueMs: 0 }];
+    return {
+      ending: promises.find(({ dueMs }) => dueMs === Infinity)?.why,
+      isPending: produced !== undefined && isKnown(produced.atMs) && !mayBeAccepted,
+      isDelayed: !mayRunEarly && delays.some(({ dueMs }) => gotMs < dueMs),
+      isHeld: deliveries.some((each) =>
+        each.gotMs < askedMs && gotMs < each.heldUntilMs && !this.#hasChanged(each, times)
+      ),
+    };
+  }
+
   /** Returns the violations of rule Q24. */
   checkCancels(): string[] {
     return [...this.#jobs].filter(([, { promises }]) =>
@@ -140,8 +222,8 @@ export class QueueHistory {
   /** Returns the violations. Call it when the queue is empty and all dead letters are redriven. */
   check(): string[] {
     const problems: string[] = [];
-    for (const [key, { deliveries, isStored, mayBeAccepted }] of this.#jobs) {
-      if (isStored && !mayBeAccepted) problems.push(`job ${key} is lost: nobody has accepted it`);
+    for (const [key, { deliveries, mayBeAccepted, produced }] of this.#jobs) {
+      if (produced && !mayBeAccepted) problems.push(`job ${key} is lost: nobody has accepted it`);
       for (const first of deliveries) {
         const second = deliveries.find((other) =>
           other !== first && other.gotMs >= first.gotMs &&
@@ -161,14 +243,17 @@ export class QueueHistory {
    * Whether a deposed leader may have served the delivery, without knowing what its successor
    * confirmed at `sinceMs`. A take doesn't confirm leadership (docs/internals/queues.md).
    */
-  #mayBeUnknown({ askedMs, partition }: Delivery, sinceMs: number): boolean {
+  #mayBeUnknown(
+    { askedMs, partition }: Pick<Delivery, "askedMs" | "partition">,
+    sinceMs: number,
+  ): boolean {
     return this.#changes.some((change) =>
       change.isFailover && change.partition === partition && change.atMs <= sinceMs &&
       askedMs <= change.atMs + OLD_LEADER_MS
     );
   }
 
-  #hasChanged(first: Delivery, second: Delivery): boolean {
+  #hasChanged(first: Delivery, second: Interval): boolean {
     const fromMs = Math.min(first.askedMs, second.askedMs) - OLD_LEADER_MS;
     return this.#changes.some(({ atMs, partition }) =>
       partition === first.partition && atMs >= fromMs && atMs <= second.gotMs

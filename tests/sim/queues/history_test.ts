@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { emptyReport } from "../../../server/features/queues/mod.ts";
 import { QueueHistory } from "./history.ts";
 
 /** Returns whether the check fails if a job is accepted at 1000 ms, and delivered again. */
@@ -34,4 +35,27 @@ Deno.test("QueueHistory lets another worker have a job only before a late renewa
   assert.equal(violationsOf({ otherMs: 980, renewedMs: 1000 }).length, 1, "it still has the job");
   assert.equal(violationsOf({ otherMs: 1100, renewedMs: 1000 }).length, 1, "after the renewal");
   assert.equal(violationsOf({ otherMs: 500, renewedMs: 100 }).length, 1, "the renewal was timely");
+});
+
+Deno.test("QueueHistory rejects listed states and counts that contradict it", () => {
+  const failures: string[] = [];
+  const history = new QueueHistory((text) => failures.push(text));
+  const job = { partition: 0, offset: 7, attempts: 0, dueMs: null, worker: null };
+  const times = { askedMs: 100, gotMs: 110 };
+  history.sent = 1;
+  history.stored(job, { atMs: 0, dueMs: 5000 });
+  const counts = { ...emptyReport(1, 0), availableMin: 0, availableMax: 0 };
+  history.listed({ ...job, state: "delayed" }, times);
+  history.counted({ ...counts, delayed: 1 }, times);
+  assert.equal(failures.length, 0);
+  history.listed({ ...job, state: "available" }, times);
+  history.listed({ ...job, state: "finished" }, times);
+  history.counted({ ...counts, available: 1, availableMin: 1, availableMax: 1 }, times);
+  history.counted({ ...counts, delayed: 2 }, times);
+  assert.deepEqual(failures.map((text) => text.split(", but ")[1]), [
+    "it is not due",
+    "nobody has accepted or cancelled it",
+    "at least 1 jobs are delayed",
+    "at most 1 jobs are pending",
+  ]);
 });

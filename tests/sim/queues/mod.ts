@@ -1,7 +1,8 @@
 /**
  * The workload of the scenario `queues`. Workers accept, release, return and reject messages, renew
  * leases, hang, and acknowledge late, on random nodes. An operator redrives dead letters, and
- * cancels or runs jobs. `history.ts` checks the results.
+ * cancels or runs jobs. An observer reads the jobs' states and the counts. `history.ts` checks the
+ * results.
  *
  * @module
  */
@@ -13,6 +14,8 @@ import { parsePartitionName, partitionName } from "../../../server/metadata/mod.
 import {
   type Acknowledgement,
   GROUP_SETTINGS,
+  type JobMessage,
+  PENDING_STATES,
   type Taken,
 } from "../../../server/features/queues/mod.ts";
 import type { TraceEvent } from "../../../server/replication/segment/mod.ts";
@@ -34,6 +37,8 @@ const WORKERS = 5;
 const ATTEMPTS = 3;
 /** The operator picks among this many recent jobs. */
 const DECIDED_AMONG = 10;
+/** The observer looks up at most this many recent jobs of a partition. */
+const LISTED_MAX = 60;
 const RESPONSE_MS_MAX = 2500;
 const PAUSE_MS = 100;
 /** The most clock skew that a leader adds to the delay of a release. */
@@ -59,10 +64,12 @@ export class QueueLoad {
   readonly #leaders: Map<string, number> = new Map();
   /** The jobs on which the operator may decide: all delayed ones, and some others. */
   readonly #candidates: { partition: number; offset: number }[] = [];
+  /** The stored jobs, by partition. */
+  readonly #messages: JobMessage[][] = Array.from({ length: PARTITIONS }, () => []);
   readonly #running: Promise<void>[] = [];
   /** The index of the last command that the cluster has applied. */
   #index = 0;
-  /** Whether a node has run 0.8.0, which lacks rule Q24. */
+  /** Whether a node has run 0.8.0, which lacks rule Q24, listings and bounds of counts. */
   #hadOldBuild = false;
   #isCalm = false;
   #isOver = false;
@@ -118,6 +125,8 @@ export class QueueLoad {
       (random) => this.#call(random, ({ queues }) => queues.redriveMessages(WORK)),
     );
     repeat("canceller", 4 * PAUSE_MS, (random) => this.#decide(random));
+    repeat("lister", 4 * PAUSE_MS, (random) => this.#list(random));
+    repeat("counter", 8 * PAUSE_MS, (random) => this.#count(random));
     repeat(
       "filler",
       6 * PAUSE_MS,
@@ -195,6 +204,7 @@ export class QueueLoad {
       { length: 1 + random.below(4) },
       () => random.chance(0.3) ? nowMs + random.between(0, 3000) : 0,
     );
+    this.history.sent += duesMs.length;
     const first = await this.#call(
       random,
       (broker) =>
@@ -202,7 +212,14 @@ export class QueueLoad {
     );
     if (first !== null) {
       for (const [at, dueMs] of duesMs.entries()) {
-        this.history.stored({ partition, offset: first + at });
+        const produced = { atMs: this.#deps.clock.nowMs(), dueMs: earliestEnd(dueMs, 0) };
+        this.history.stored({ partition, offset: first + at }, produced);
+        const dateMs = dueMs === 0 ? 0 : Math.ceil(this.#zeroMs + dueMs);
+        this.#messages[partition]!.push({
+          offset: first + at,
+          dueMs: dateMs,
+          namesOtherQueue: false,
+        });
         if (dueMs > 0 || at === 1) this.#candidates.push({ partition, offset: first + at });
       }
     }
@@ -224,6 +241,46 @@ export class QueueLoad {
     );
     if (decision?.outcome !== "done" || action !== "cancel") return;
     this.history.wasCancelled(job, this.#deps.clock.nowMs());
+  }
+
+  async #list(random: SeededRandom): Promise<void> {
+    const { clock } = this.#deps;
+    const partition = random.below(PARTITIONS);
+    const recent = this.#messages[partition]!.slice(-LISTED_MAX).sort((a, b) =>
+      a.offset - b.offset
+    );
+    if (recent.length === 0) return;
+    // A single job takes another path through the delay lists.
+    const messages = random.chance(0.3) ? [random.pick(recent)] : recent;
+    const lookups = [{ partition, from: messages[0]!.offset, messages }];
+    const askedMs = clock.nowMs();
+    const result = await this.#call(random, async (broker) => {
+      const topic = await broker.describeTopic(WORK.topic);
+      if (this.#hadOldBuild || topic === null) return null;
+      return await broker.queues.jobStates(WORK, {
+        topicId: topic.topicId,
+        lookups,
+        searchesDeadLetters: true,
+      });
+    });
+    if (result === null || this.#hadOldBuild) return;
+    const { jobs, nextPending } = result.partitions[0]!;
+    const times = { askedMs, gotMs: clock.nowMs() };
+    for (const job of jobs) {
+      this.history.listed({ ...job, partition }, times);
+      if (job.offset >= nextPending || !PENDING_STATES.some((state) => state === job.state)) {
+        continue;
+      }
+      this.#deps.onFailure(`a listing would skip the pending job ${partition}:${job.offset}`);
+    }
+  }
+
+  async #count(random: SeededRandom): Promise<void> {
+    const { clock } = this.#deps;
+    const askedMs = clock.nowMs();
+    const [report] = await this.#call(random, ({ queues }) => queues.reports([WORK])) ?? [];
+    if (report?.unavailable !== 0 || this.#hadOldBuild) return;
+    this.history.counted(report, { askedMs, gotMs: clock.nowMs() });
   }
 
   async #work(name: string, random: SeededRandom): Promise<void> {
