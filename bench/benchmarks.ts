@@ -86,6 +86,10 @@ export const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     summary: "many consumer groups on one node",
     program: new URL("scaling/groups.ts", import.meta.url),
   },
+  jobs: {
+    summary: "a million delayed jobs: cancel by key, listing, idle CPU",
+    program: new URL("scaling/jobs.ts", import.meta.url),
+  },
   terabytes: {
     summary: "a node with 20 TB: start, memory, a full disk",
     program: new URL("scaling/terabytes.ts", import.meta.url),
