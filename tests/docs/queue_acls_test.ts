@@ -25,6 +25,7 @@ const OPERATIONS: Record<string, (client: WalrusClient) => Promise<unknown>> = {
     await client.http(`POST ${QUEUE}/seek`, { to: "latest" });
     await client.http(`POST ${QUEUE}/redrive`);
   },
+  "List jobs": (client) => client.http(`GET ${QUEUE}/jobs`),
   "Change settings": (client) => client.queue("t", "q").alterRetry({ attempts: 3 }),
   "Set the dead-letter topic": (client) =>
     client.http(`PUT ${QUEUE}`, { settings: DEAD_LETTER_TOPIC }),
@@ -32,6 +33,7 @@ const OPERATIONS: Record<string, (client: WalrusClient) => Promise<unknown>> = {
     const deadLetters = await Array.fromAsync(client.queue("t", "q").deadLetters());
     if (deadLetters[0]!.preview === null) throw new ForbiddenError("the value is hidden");
   },
+  "Find dead letters by key": (client) => client.http(`GET ${QUEUE}/dead-letters?key=k`),
   "Delete the queue": (client) => client.http(`DELETE ${QUEUE}`),
 };
 

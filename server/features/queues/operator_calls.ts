@@ -202,8 +202,10 @@ export class OperatorCalls {
         const fromMs = settings.fromMs(dateMs);
         return await initialStatuses(routes, source, { ...lookup, dateMs, fromMs });
       }
-      const pinned = { ...name, partition, expected: [`${queue.id}`] };
-      const statuses = await catalog.change(pinned, catalog.rpc.jobStates, [lookup]);
+      const pinned = { ...name, partition, expected: [`${queue.id}`], isRead: true };
+      const { result: statuses } = await catalog.callLeader(pinned, catalog.rpc.jobStates, [
+        lookup,
+      ]);
       if (!request.searchesDeadLetters) return statuses;
       const search = { queue, quotaOwner: name.owner ?? "" };
       return await withDeadLetters(routes, search, { ...statuses, partition });

@@ -273,8 +273,9 @@ export class QueueCatalog {
     return this.callLeader(target, endpoint, args).then(({ result }) => result);
   }
 
+  /** With `isRead`, the call is repeated if its response is lost. */
   async callLeader<Args, Response extends object>(
-    target: QueuePartition,
+    { isRead = false, ...target }: QueuePartition & { isRead?: boolean },
     { handler, method }: ChangeEndpoint<Args, Response>,
     args: NoInfer<Args>,
   ): Promise<Response> {
@@ -290,6 +291,7 @@ export class QueueCatalog {
         leader === routes.nodeId
           ? Promise.resolve(handler(change))
           : method.call(routes.peers, leader, change, { timeoutMs }),
+      { isRead },
     );
   }
 

@@ -190,3 +190,18 @@ Deno.test("The list of dead letters takes a key", async () => {
   assert.deepEqual(deadLetters.map(({ offset }) => offset), [1]);
   finish();
 });
+
+Deno.test("A listing omits another queue's redriven copy, but not a producer's message with its header", async () => {
+  const { call, finish, list, produce, put, take, wait } = await start("copies");
+  const other = { queue: "other", topic: "t" };
+  await put(1);
+  assert.deepEqual(await take("a", 1, other.queue), [0]);
+  await call(({ queues }) => queues.decide({ ...other, partition: 0 }, 0, "reject"));
+  await wait(3000);
+  await call((broker) => broker.deleteRecords("t", 1));
+  assert.equal((await call(({ queues }) => queues.redriveMessages(other))).redriven, 1);
+  await produce({ headers: { "__dlq.queue": other.queue } });
+  assert.deepEqual(offsetsOf(await list("state=all")), [2]);
+  assert.deepEqual(await take("a"), [2]);
+  finish();
+});
