@@ -115,7 +115,8 @@ for (const [name, { change, versionOf }] of Object.entries(KINDS)) {
         broker.resetGroup("g", { topic: "t", to: "earliest", isDryRun: false })
       );
       for (let round = 0; round < ROUNDS; round++) {
-        await take("worker", 1, "q", 10_000);
+        // A release changes the version of job 0 only while a worker holds it.
+        if (round === 0 || name === "job") await take("worker", 3 * ROUNDS, "q", 10_000);
         const expected = [await call(versionOf)];
         const codes = await race((broker, index) =>
           change(broker, expected, 1 + 3 * round + index)
