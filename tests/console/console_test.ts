@@ -333,7 +333,7 @@ async function useConsole(
     };
     const { jobs } = await post("acquire?waitMs=5000", {});
     await post("reject", { receipts: [jobs[0].receipt] });
-    await page.getByRole("link", { name: "Queues" }).click();
+    await page.getByRole("link", { name: "Queues", exact: true }).click();
     const button = row("packers").getByRole("button", { name: "Redrive…" });
     await button.click();
     await dialog.getByRole("button", { name: "Redrive all" }).click();
@@ -345,7 +345,7 @@ async function useConsole(
     await row("Ada").first().waitFor({ state: "detached" });
     await row("available").getByRole("button", { name: "Reject…" }).first().click();
     await dialog.getByRole("button", { name: "Reject message" }).click();
-    await page.getByRole("navigation").getByRole("link", { name: "Queues" }).click();
+    await page.getByRole("navigation").getByRole("link", { name: "Queues", exact: true }).click();
     await button.waitFor();
     await page.getByRole("link", { name: "packers" }).click();
     await page.getByRole("heading", { name: "Dead letters" }).waitFor();
