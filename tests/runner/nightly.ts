@@ -140,7 +140,12 @@ export const PARTS: Readonly<Record<string, Part>> = {
     phases: files(
       ...clusterFiles("transaction_kills", "http_transactions", "hanging_transactions"),
       ...clusterFiles("queue_kills", "delays", "restore", "tiered_storage"),
-      ...clusterFiles("backup_misconfiguration", "check_bucket", "bootstrap_restore"),
+      ...clusterFiles(
+        "backup_misconfiguration",
+        "check_bucket",
+        "bootstrap_restore",
+        "log_shipper",
+      ),
       ...clusterFiles("mirror_kafka", "mirror_old_kafka", "mirror_gaps", "mirror_switch"),
     ),
   },
