@@ -29,7 +29,7 @@ import {
 } from "../records/mod.ts";
 import { parsePartitionName, partitionName } from "../metadata/mod.ts";
 import { type OrderedAppends, ruleViolationOf } from "../controller/mod.ts";
-import { problemWithHeaders } from "../features/queues/mod.ts";
+import { DELIVER_AFTER, problemWithHeaders } from "../features/queues/mod.ts";
 import type { Broker } from "./broker.ts";
 import { type RoutedMessage, tombstoneCopies, type TombstoneCopy } from "./tombstone_copies.ts";
 
@@ -84,6 +84,18 @@ export interface MessageToAppend extends Pick<Message, "headers" | "key" | "valu
   readonly partition?: number | undefined;
   /** Default: the time of the request. */
   readonly timestampMs?: number;
+  /** The time until queues deliver it, from the time of the request. Default: none. */
+  readonly delayMs?: number | undefined;
+}
+
+/** Returns the headers that a message gets if it is appended at `nowMs`. */
+export function headersAt(
+  { delayMs, headers }: MessageToAppend,
+  nowMs: number,
+): Message["headers"] {
+  if (delayMs === undefined) return headers;
+  const due = { name: DELIVER_AFTER, value: new TextEncoder().encode(`${nowMs + delayMs}`) };
+  return [...headers.filter(({ name }) => name !== DELIVER_AFTER), due];
 }
 
 /**
@@ -104,7 +116,9 @@ export async function appendMessages(
   const timestampMs = Math.round(clock.wallMs());
   const routed: RoutedMessage[] = [];
   const keyBytes = idempotencyKey === undefined ? null : new TextEncoder().encode(idempotencyKey);
-  for (const [index, { headers, key, partition, value }] of messages.entries()) {
+  for (const [index, message] of messages.entries()) {
+    const { key, partition, value } = message;
+    const headers = headersAt(message, timestampMs);
     if (clock.scheduler.isTimeUp) await clock.scheduler.next("request");
     // A retry may arrive on another connection and must choose the same partition.
     const name = await partitionFor(deps, topic, { key: key ?? keyBytes, partition });
@@ -257,7 +271,8 @@ async function batchesOf(
       if (index % MESSAGES_PER_CHECK === MESSAGES_PER_CHECK - 1 && scheduler.isTimeUp) {
         await scheduler.next("request");
       }
-      const { headers, key, value, timestampMs: ownMs = timestampMs } = messages[index]!;
+      const { key, value, timestampMs: ownMs = timestampMs } = messages[index]!;
+      const headers = headersAt(messages[index]!, timestampMs);
       writer.add({ offset: writer.count, timestampMs: ownMs, key, value, headers });
       identity?.add(messages[index]!);
     }
@@ -434,12 +449,13 @@ class KeyedBatch {
     this.#content = createHash("sha256").update(`${count};`);
   }
 
-  add({ headers, key, timestampMs, value }: MessageToAppend): void {
+  add({ delayMs, headers, key, timestampMs, value }: MessageToAppend): void {
     const content = this.#content;
     for (const field of [key, value, ...headers.flatMap(({ name, value }) => [name, value])]) {
       content.update(`${field?.length ?? -1} `);
       if (field !== null) content.update(field);
     }
+    if (delayMs !== undefined) content.update(`+${delayMs}`);
     // Only an explicit timestamp counts, because the default differs on each retry.
     content.update(timestampMs === undefined ? ";" : `@${timestampMs};`);
   }

@@ -6,6 +6,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
+import { DELAY_MS_MAX } from "../../../../wire/deliver_after.ts";
 import { endOfString, type Scheduler } from "../../../../world/mod.ts";
 import { Bytes, NewMessage } from "./message_json.ts";
 import { only } from "./schemas.ts";
@@ -21,6 +22,9 @@ export const MessageInput = only({
     z.boolean(),
   ]).nullable().describe(
     "A string or `{base64}` is stored as its bytes, and other JSON exactly as it is written",
+  ),
+  delayMs: z.int().min(0).max(DELAY_MS_MAX).optional().describe(
+    "Sets the header `walrus-deliver-after` by the node's clock. So a retry has the same content",
   ),
 }).openapi("MessageInput");
 export type MessageInput = z.infer<typeof MessageInput>;

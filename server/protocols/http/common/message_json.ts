@@ -74,6 +74,7 @@ export type NewMessage = z.infer<typeof NewMessage>;
 type NewBytes = Pick<StoredMessage, "headers" | "key" | "value"> & {
   partition?: number;
   timestampMs?: number;
+  delayMs?: number | undefined;
 };
 
 /** The largest timestamp that `Date` supports, in Unix milliseconds. */
@@ -149,13 +150,16 @@ export function timeMsOf(text: string): number {
  * specified one.
  */
 export function messageOf(
-  { headers = [], key = null, partition, timestamp = null, value }: NewMessage,
+  { delayMs, headers = [], key = null, partition, timestamp = null, value }:
+    & NewMessage
+    & Pick<NewBytes, "delayMs">,
 ): NewBytes {
   return {
     key: bytesOf(key),
     value: bytesOf(value),
     headers: headers.map(({ name, value }) => ({ name, value: bytesOf(value) })),
     ...(partition !== undefined && { partition }),
+    ...(delayMs !== undefined && { delayMs }),
     ...(timestamp !== null && { timestampMs: timeMsOf(timestamp) }),
   };
 }

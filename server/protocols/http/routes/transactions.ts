@@ -13,6 +13,7 @@ import { parsePartitionName, partitionName } from "../../../metadata/mod.ts";
 import {
   type AppendDeps,
   encodeBatch,
+  headersAt,
   KeyReusedError,
   partitionFor,
   type RoutedMessage,
@@ -232,7 +233,9 @@ async function batchesOf(
   const routed: RoutedMessage[] = [];
   for (const [index, { topic, ...json }] of messages.entries()) {
     if (deps.clock.scheduler.isTimeUp) await deps.clock.scheduler.next("request");
-    const { headers, key, partition, timestampMs = nowMs, value } = messageOf(json);
+    const message = messageOf(json);
+    const { key, partition, timestampMs = nowMs, value } = message;
+    const headers = headersAt(message, nowMs);
     const name = await partitionFor(deps, topic, { key, partition });
     validateHeaders(headers, { broker: deps.broker, dateMs: nowMs, index, partition: name });
     const batch = batchOf(name, index);
