@@ -8,7 +8,13 @@
 import { partitionOfKey } from "../../wire/mod.ts";
 import type { Clock } from "../../world/mod.ts";
 import { PartitionRequiredError } from "../common/mod.ts";
-import { canonicalName, type MetadataState, retentionOf, type TopicInfo } from "../metadata/mod.ts";
+import {
+  canonicalName,
+  type MetadataState,
+  retentionOf,
+  type TopicIds,
+  type TopicInfo,
+} from "../metadata/mod.ts";
 import { type CallTable, FREE, onTopic } from "../calls/mod.ts";
 
 /**
@@ -19,6 +25,7 @@ const RECENT_MS = 26 * 3_600_000;
 
 /** Dependencies of {@link TopicPartitions}. */
 export interface PartitionChooserDeps {
+  topicIds: Pick<TopicIds, "of">;
   nodeId: number;
   metadata: { readonly state: MetadataState };
   clock: Pick<Clock, "wallMs">;
@@ -34,6 +41,8 @@ export interface PartitionChooser {
   isKnown(name: string): boolean;
   /** Returns the partition's `retention.ms` in local metadata, or `null` if it has no limit. */
   retentionMsOf(name: string): number | null;
+  /** Returns the id of the partition's topic, if local metadata has the partition. */
+  topicIdOf(name: string): string | undefined;
   /**
    * Returns all partitions of a topic, or the named partition. An unknown name is returned as is,
    * and fails on use.
@@ -91,6 +100,11 @@ export class TopicPartitions implements PartitionChooser {
   retentionMsOf(name: string): number | null {
     const partition = this.#deps.metadata.state.partitions.get(name);
     return partition === undefined ? null : retentionOf(partition.topic).ms;
+  }
+
+  topicIdOf(name: string): string | undefined {
+    const partition = this.#deps.metadata.state.partitions.get(name);
+    return partition && this.#deps.topicIds.of(partition.topic);
   }
 
   async allOf(name: string): Promise<readonly string[]> {
@@ -165,6 +179,14 @@ export const PARTITION_CALLS: CallTable<PartitionChooser> = {
       return api.retentionMsOf(name);
     },
     whenUnavailable: () => null,
+  },
+  topicIdOf: {
+    ...LOCAL,
+    run({ acls, api }, name) {
+      acls.topic("write", name);
+      return api.topicIdOf(name);
+    },
+    whenUnavailable: () => undefined,
   },
   allOf: {
     ...LOCAL,

@@ -15,6 +15,7 @@ function setUp() {
   four.partitions = [1, 2, 3, 4].map(() => four.partitions[0]!);
   const chooser = new TopicPartitions({
     nodeId: NODE_ID,
+    topicIds: { of: () => "" },
     metadata: { state },
     clock: { wallMs: () => 0 },
     refresh: () => {

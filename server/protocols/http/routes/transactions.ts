@@ -69,7 +69,13 @@ export type NewTransaction = z.input<typeof NewTransaction>;
 
 /** The offsets of a committed transaction's messages. */
 export const CommittedTransaction = z.object({
-  appended: z.array(z.object({ topic: z.string(), partition: count, firstOffset: count, count }))
+  appended: z.array(z.object({
+    topic: z.string(),
+    topicId: z.string().optional(),
+    partition: count,
+    firstOffset: count,
+    count,
+  }))
     .describe("One entry per partition. Its messages are contiguous and in request order"),
 }).openapi("CommittedTransaction");
 export type CommittedTransaction = z.infer<typeof CommittedTransaction>;
@@ -178,6 +184,12 @@ async function commit(
     ? ""
     : createHash("sha256").update(JSON.stringify(request)).digest("base64");
   const batches = [...await batchesOf(deps, messages)];
+  // Read before the commit. If the topic is re-created meanwhile, its positions then name no job.
+  const topicIds = new Map(
+    batches.map((
+      [name],
+    ) => [parsePartitionName(name).topic, deps.broker.partitions.topicIdOf(name)]),
+  );
   const result = await deps.broker.commitTransaction({
     key,
     batches: batches.map(([partition, { writer }]) => ({
@@ -202,9 +214,10 @@ async function commit(
   const [committed, ...positions]: Result = JSON.parse(result);
   if (committed !== digest) throw new KeyReusedError();
   return {
-    appended: positions.map(([message, partition, firstOffset, count]) => (
-      { topic: messages[message]!.topic, partition, firstOffset, count }
-    )),
+    appended: positions.map(([message, partition, firstOffset, count]) => {
+      const { topic } = messages[message]!;
+      return { topic, topicId: topicIds.get(topic), partition, firstOffset, count };
+    }),
   };
 }
 
