@@ -24,6 +24,10 @@ import type { SeekOptions } from "../common/queue_types.ts";
 import { DELAY_MS_MAX } from "../common/message.ts";
 
 const topic = is.string;
+const idempotencyKey = rule(
+  "a string of 1 to 255 characters",
+  (value) => typeof value === "string" && value.isWellFormed() && /^.{1,255}$/s.test(value),
+);
 const addresses = rule(
   "a string or an array of strings or of { host, port }",
   (value) => typeof value === "string" || (Array.isArray(value) && value.every(isAddress)),
@@ -145,6 +149,7 @@ export const CLIENT = {
   produce: new Signature("produce(topic, { key, value }), or produce(topic, [first, second])", {
     topic,
     messages: is.any,
+    options: optionsOf({ idempotencyKey }),
   }),
   produceMany: new Signature("produceMany(topic, [{ key, value }, { key, value }])", {
     topic,
@@ -208,6 +213,7 @@ export const CLIENT = {
       maxProcessingMs: atLeast(1),
       drainMs: is.any,
       onError: is.function,
+      idempotencyKey,
     }),
   }),
   state: new Signature("state(topic)", { topic }),

@@ -92,6 +92,23 @@ export interface MessagePosition {
   offset: number;
 }
 
+/** Where a message was stored. Keep all three fields if you want to cancel it as a job later. */
+export interface StoredPosition extends MessagePosition {
+  /** It changes if the topic is deleted and created again, which reuses the offsets. */
+  topicId: string;
+}
+
+/** Options of `WalrusClient.produce`. */
+export interface ProduceOptions {
+  /**
+   * Stores the messages once, also if another process of this user repeats the call. The repeated
+   * call must have the same messages, and returns the first call's position. A key lasts for at
+   * least five minutes, and for up to a day (docs/reference/limits.md). The call is a request of
+   * its own, so it is not ordered with calls that you haven't awaited.
+   */
+  idempotencyKey?: string | undefined;
+}
+
 /** A range of consecutive offsets in one partition, starting at `offset`. */
 export interface OffsetRange extends MessagePosition {
   count: number;

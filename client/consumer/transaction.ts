@@ -16,9 +16,9 @@ import {
   OutcomeUnknownError,
 } from "../common/errors.ts";
 import { trimmedError, unreadableError, warn } from "../calls/loop_errors.ts";
-import { encodeJsonBytes } from "../common/json_bytes.ts";
-import { encodeInput, isNewMessage, parseTopicPartition } from "../common/message.ts";
-import type { Bytes, Message, MessageInput } from "../common/message_types.ts";
+import { messageJsonOf } from "../producer/keyed_produce.ts";
+import { parseTopicPartition } from "../common/message.ts";
+import type { Bytes, Message, MessageInput, StoredPosition } from "../common/message_types.ts";
 import { retry } from "../transport/retry.ts";
 import { TRANSACTION } from "../calls/signatures.ts";
 import { POLL_PARTITIONS_MAX } from "../../wire/poll_response.ts";
@@ -60,9 +60,20 @@ export interface TransactionDeps {
   consumer: Pick<Consumer, "fetch" | "offsets" | "poll">;
   clock: Clock;
   /** Sends the commit request with `key` as its `Idempotency-Key`. */
-  commit: (body: unknown, options: { key: string | null }) => Promise<unknown>;
+  commit: (body: unknown, options: { key: string | null }) => Promise<Committed>;
   /** See {@link TransactionOptions.message} and {@link TransactionOptions.messages}. */
   loop?: LoopMessages | undefined;
+}
+
+/** The response to a commit. */
+interface Committed {
+  readonly appended: readonly (Omit<TransactionPosition, "offset"> & { firstOffset: number })[];
+}
+
+/** The `count` messages that a transaction has stored in one partition, in the order of `put`. */
+export interface TransactionPosition extends StoredPosition {
+  topic: string;
+  count: number;
 }
 
 /** What a loop adds to the commit request. */
@@ -102,6 +113,12 @@ export interface TransactionOptions {
    * deleted or unreadable messages. If it throws, the read fails. Default: logs a warning.
    */
   onError?: (error: Error) => void;
+  /**
+   * For a transaction outside a loop: commits it once, also if another process of this user repeats
+   * it. `work` must then put the same messages. A key lasts for at least five minutes, and for up
+   * to seven days (docs/reference/limits.md). Default: a random key for this call's retries.
+   */
+  idempotencyKey?: string | undefined;
 }
 
 /** Options of {@link Transaction.read}. */
@@ -160,6 +177,12 @@ export interface Transaction {
    * @throws {InvalidRequestError} if the name or the message is malformed.
    */
   put(topic: string, message: Bytes | MessageInput): void;
+  /**
+   * Where the messages are stored, with one entry for each partition. To read it, return the
+   * transaction from the callback. It is `null` before the commit, and in a loop if the response
+   * to the commit was lost.
+   */
+  readonly positions: readonly TransactionPosition[] | null;
 }
 
 /** See `WalrusClient.transaction`. */
@@ -182,7 +205,9 @@ export async function runTransaction<T>(
 
 /** Buffers the reads and writes of one run of the callback. */
 class BufferedTransaction implements Transaction {
+  positions: readonly TransactionPosition[] | null = null;
   readonly #deps: TransactionDeps;
+  readonly #key: string | undefined;
   readonly #group: string | undefined;
   readonly #onError: (error: Error) => void;
   /** Size of the loop's current message, or 0 outside a loop. */
@@ -194,7 +219,11 @@ class BufferedTransaction implements Transaction {
   #lastRead: Promise<unknown> = Promise.resolve();
   #hasEnded = false;
 
-  constructor(deps: TransactionDeps, { group, message, onError = warn }: TransactionOptions) {
+  constructor(
+    deps: TransactionDeps,
+    { group, idempotencyKey, message, onError = warn }: TransactionOptions,
+  ) {
+    this.#key = idempotencyKey;
     this.#deps = deps;
     this.#currentBytes = message === undefined ? 0 : sizeOf(message);
     this.#group = deps.loop?.group ?? group;
@@ -207,18 +236,9 @@ class BufferedTransaction implements Transaction {
   put(name: string, input: Bytes | MessageInput): void {
     TRANSACTION.put.validate(arguments);
     const { partition, topic } = this.#parseNameIfActive(name);
-    const message = encodeInput(input, this.#deps.clock.wallMs());
-    const { headers = [], key = null, timestampMs = null, value } = isNewMessage(message)
-      ? message
-      : { value: message };
-    this.#messages.push({
-      topic,
-      key: encodeJsonBytes(key),
-      value: encodeJsonBytes(value),
-      headers: headers.map(({ name, value }) => ({ name, value: encodeJsonBytes(value) })),
-      ...partition !== null && { partition },
-      ...timestampMs !== null && { timestamp: new Date(timestampMs).toISOString() },
-    });
+    const options = { isRepeatable: this.#key !== undefined, nowMs: this.#deps.clock.wallMs() };
+    const message = messageJsonOf(input, options);
+    this.#messages.push({ topic, ...message, ...partition !== null && { partition } });
   }
 
   read(name: string, options: TransactionReadOptions = {}): Promise<ReceivedMessage[]> {
@@ -245,13 +265,21 @@ class BufferedTransaction implements Transaction {
       const ends = offsets.map(({ to }) => to);
       return await loop.commit(ends, (details) => this.#sendInLoop(offsets, details));
     }
-    if (offsets.length === 0 && this.#messages.length === 0) return;
+    if (offsets.length === 0 && this.#messages.length === 0) {
+      return this.#onCommitted({ appended: [] });
+    }
     const group = offsets.length > 0 && { group: { name: this.#group, offsets } };
     const body = { messages: this.#messages, ...group };
     // The idempotency key makes the request safe to retry.
-    const key = newId();
-    await retry(() => commit(body, { key }), { clock, timeoutMs: COMMIT_RETRY_MS });
+    const key = this.#key ?? newId();
+    await retry(() => commit(body, { key }), { clock, timeoutMs: COMMIT_RETRY_MS }).then(
+      this.#onCommitted,
+    );
   }
+
+  readonly #onCommitted = ({ appended }: Committed): void => {
+    this.positions = appended.map(({ firstOffset, ...rest }) => ({ ...rest, offset: firstOffset }));
+  };
 
   /**
    * Sends no idempotency key, which would cost memory for each message. `from` prevents duplicates.
@@ -265,7 +293,9 @@ class BufferedTransaction implements Transaction {
     let mayHaveCommitted = false;
     await loop!.retry(async () => {
       try {
-        const sent = commit({ messages: this.#messages, group }, { key: null });
+        const sent = commit({ messages: this.#messages, group }, { key: null }).then(
+          this.#onCommitted,
+        );
         await (member === undefined ? sent : sent.catch(rethrowFenced));
       } catch (error) {
         mayHaveCommitted ||= error instanceof OutcomeUnknownError;

@@ -13,7 +13,14 @@ import {
   PartialProduceError,
 } from "../common/errors.ts";
 import { parseTopicPartition, recordOf, validateHeaders } from "../common/message.ts";
-import type { Bytes, MessageInput, MessagePosition, NewRecord } from "../common/message_types.ts";
+import type {
+  Bytes,
+  MessageInput,
+  MessagePosition,
+  NewRecord,
+  StoredPosition,
+} from "../common/message_types.ts";
+import { appendRequest, keyedOptions, messageJsonOf } from "./keyed_produce.ts";
 import { PartitionProducer, type Waiter } from "./partition_producer.ts";
 import { retry, type RetryOptions } from "../transport/retry.ts";
 import { partitionOfKey } from "../../wire/key_partition.ts";
@@ -95,7 +102,7 @@ export class Producer {
   }
 
   /** See `WalrusClient.produce`. */
-  produce(name: string, messages: readonly (Bytes | MessageInput)[]): Promise<MessagePosition> {
+  produce(name: string, messages: readonly (Bytes | MessageInput)[]): Promise<StoredPosition> {
     try {
       return this.#append(name, this.#recordsOf(messages));
     } catch (error) {
@@ -103,11 +110,42 @@ export class Producer {
     }
   }
 
+  /** See `ProduceOptions.idempotencyKey`. */
+  async produceOnce(
+    name: string,
+    messages: readonly (Bytes | MessageInput)[],
+    idempotencyKey: string,
+  ): Promise<StoredPosition> {
+    const { clock, transport } = this.#deps;
+    const { partition, topic } = parseTopicPartition(name);
+    const records = this.#recordsOf(messages);
+    this.#measure(name, records);
+    const options = { isRepeatable: true, nowMs: clock.wallMs() };
+    const body = messages.map((message) => messageJsonOf(message, options));
+    return await this.#whilePending({ topic, count: 1, routed: [] }, (init, resolve, reject) => {
+      const request = appendRequest(topic, partition ?? this.#sharedPartition(records, init));
+      const send = () =>
+        transport.send<MessagePosition[]>(request, { ...keyedOptions(idempotencyKey), body });
+      retry(send, this.#deps)
+        .then(([first]) => resolve({ ...first!, topicId: init.topicId }), reject);
+    });
+  }
+
+  /**
+   * Returns the partition that keeps an array together, or `null` if the node does that. The node
+   * also finds a first attempt from before the topic has grown, which a named partition prevents.
+   */
+  #sharedPartition(records: readonly NewRecord[], init: ProducerInit): number | null {
+    const [first, ...others] = records.map(({ fields: [key] }) => key && Buffer.from(key));
+    const isUniform = others.every((key) => key === first || (first && key?.equals(first)));
+    return isUniform ? null : this.#choosePartition(records, 0, init);
+  }
+
   /** See `WalrusClient.produceMany`. */
   async produceMany(
     name: string,
     messages: readonly (Bytes | MessageInput)[],
-  ): Promise<MessagePosition[]> {
+  ): Promise<StoredPosition[]> {
     const { maxWaiting } = this.#deps;
     const { partition: explicitPartition, topic } = parseTopicPartition(name);
     const records = this.#recordsOf(messages);
@@ -118,7 +156,7 @@ export class Producer {
       );
     }
     if (records.length === 0) return [];
-    const results: (MessagePosition | Error)[] = new Array(records.length);
+    const results: (StoredPosition | Error)[] = new Array(records.length);
     const call = {
       topic,
       count: records.length,
@@ -129,7 +167,7 @@ export class Producer {
       let pending = records.length;
       const targets = new Map<number, { producer: PartitionProducer; waiter: IndexedWaiter }>();
       const targetOf = (partition: number) => {
-        const waiter = new IndexedWaiter(partition, results, (count) => {
+        const waiter = new IndexedWaiter({ partition, topicId: init.topicId }, results, (count) => {
           pending -= count;
           if (pending === 0) resolve();
         });
@@ -146,7 +184,7 @@ export class Producer {
       }
     });
     const errors = results.filter((each) => each instanceof Error);
-    if (errors.length === 0) return results as MessagePosition[];
+    if (errors.length === 0) return results as StoredPosition[];
     this.expire(topic);
     const isUnwritten = errors.length === results.length &&
       !errors.some((each) => each instanceof OutcomeUnknownError);
@@ -188,7 +226,7 @@ export class Producer {
     }
   }
 
-  #append(name: string, records: readonly NewRecord[]): Promise<MessagePosition> {
+  #append(name: string, records: readonly NewRecord[]): Promise<StoredPosition> {
     const { partition: explicitPartition, topic } = parseTopicPartition(name);
     const lengthBytes = this.#measure(name, records);
     const call = { topic, count: 1, routed: explicitPartition === null ? records : [] };
@@ -196,7 +234,9 @@ export class Producer {
       this.#validateDelays(records, init);
       const partition = explicitPartition ?? this.#choosePartition(records, lengthBytes, init);
       const onSettled = (_count: number, result: number | Error) =>
-        typeof result === "number" ? resolve({ partition, offset: result }) : reject(result);
+        typeof result === "number"
+          ? resolve({ partition, offset: result, topicId: init.topicId })
+          : reject(result);
       this.#producerOf(topic, partition, init)
         .addAll({ isAtomic: true, onSettled }, records, lengthBytes);
     });
@@ -321,16 +361,18 @@ class IndexedWaiter implements Waiter {
   #settled = 0;
 
   constructor(
-    readonly partition: number,
-    readonly results: (MessagePosition | Error)[],
+    readonly target: Omit<StoredPosition, "offset">,
+    readonly results: (StoredPosition | Error)[],
     readonly onCount: (count: number) => void,
   ) {}
 
   onSettled(count: number, result: number | Error): void {
-    const { indexes, partition, results } = this;
+    const { indexes, results, target: { partition, topicId } } = this;
     for (let at = 0; at < count; at++) {
       const index = indexes[this.#settled++]!;
-      results[index] = typeof result === "number" ? { partition, offset: result + at } : result;
+      results[index] = typeof result === "number"
+        ? { partition, offset: result + at, topicId }
+        : result;
     }
     this.onCount(count);
   }

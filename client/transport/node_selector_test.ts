@@ -74,7 +74,7 @@ Deno.test({
     await using text = await WalrusClient.connect(`db.invalid:${port}`, options);
     await text.register("t");
     await using http = new WalrusClient(`db.invalid:${port}`, options);
-    assert.deepEqual(await http.produce("t", "x"), { partition: 0, offset: 0 });
+    assert.partialDeepStrictEqual(await http.produce("t", "x"), { partition: 0, offset: 0 });
   },
 });
 

@@ -37,7 +37,7 @@ Deno.test("produce() preserves keys, headers and timestamps, and partitions keys
     const headers = [{ name: "é", value: bytes("x") }, { name: "é", value: null }];
     const message = { timestampMs: 7, key: bytes("anna"), headers, value: null };
     const place = await client.produce("t", message);
-    assert.deepEqual(place, { partition: 3, offset: 0 });
+    assert.partialDeepStrictEqual(place, { partition: 3, offset: 0 });
     assert.deepEqual((await client.fetch("t/3", 0)).messages, [
       new ReceivedMessage({ ...place, ...message }),
     ]);
