@@ -20,7 +20,7 @@ import type { ClientOptions, TopicOptions } from "../transport/client_options.ts
 import type { HttpOptions } from "../transport/http_transport.ts";
 import type { ClientTls } from "../transport/node_network.ts";
 import type { JobBatchOptions, QueueOptions, RetrySettings } from "../common/queue_options.ts";
-import type { SeekOptions } from "../common/queue_types.ts";
+import type { DeadLetter, JobFilter, SeekOptions } from "../common/queue_types.ts";
 import { DELAY_MS_MAX } from "../common/message.ts";
 
 const topic = is.string;
@@ -82,9 +82,19 @@ const deadLetter = rule(
   "a dead letter",
   (value) => isRecord(value) && Number.isInteger(value.deadLetterOffset),
 );
-const job = rule(
-  "a job's position",
-  (value) => isRecord(value) && Number.isInteger(value.partition) && Number.isInteger(value.offset),
+const key = rule(
+  "a string or a Uint8Array",
+  (value) => typeof value === "string" || value instanceof Uint8Array,
+);
+const jobs = rule(
+  "{ key }, a job's position, or an array of positions",
+  (value) =>
+    [value].flat().every(isMessage) ||
+    (isRecord(value) && value.offset === undefined && key.accepts(value.key)),
+);
+const jobState = rule(
+  "a state or an array of states",
+  (value) => [value].flat().every((each) => typeof each === "string"),
 );
 const seekPosition = rule(
   '"earliest", "latest", an offset or a Date',
@@ -197,6 +207,7 @@ export const CLIENT = {
       message: is.object,
       messages: rule("an array of messages", Array.isArray),
       onError: is.function,
+      idempotencyKey,
     }),
   }),
   queue: new Signature("queue(topic, name, { leaseMs }).each(handle, { concurrency })", {
@@ -213,7 +224,6 @@ export const CLIENT = {
       maxProcessingMs: atLeast(1),
       drainMs: is.any,
       onError: is.function,
-      idempotencyKey,
     }),
   }),
   state: new Signature("state(topic)", { topic }),
@@ -249,15 +259,33 @@ export const QUEUE = {
     options: optionsOf<JobBatchOptions>({ maxMessages: is.any, maxWaitMs: atLeast(0) }),
   }),
   alterRetry: new Signature("alterRetry({ attempts, backoffMs, maxBackoffMs })", { retry }),
-  cancel: new Signature("cancel({ partition, offset })", { job }),
-  runNow: new Signature("runNow({ partition, offset })", { job }),
+  cancel: new Signature("cancel({ key }), or cancel(position)", { jobs }),
+  runNow: new Signature("runNow({ key }), or runNow(position)", { jobs }),
+  create: new Signature("create()", {}),
+  counts: new Signature("counts()", {}),
+  jobs: new Signature('jobs({ key, state: "delayed" })', {
+    filter: optionsOf<JobFilter>({
+      key,
+      partition: is.integer,
+      offset: is.integer,
+      search: is.string,
+      state: jobState,
+    }),
+  }),
+  readDeadLetter: new Signature("readDeadLetter(letter)", {
+    deadLetter: rule(
+      "a dead letter from deadLetters()",
+      (value) =>
+        deadLetter.accepts(value) && typeof (value as DeadLetter).deadLetterTopic === "string",
+    ),
+  }),
   purge: new Signature("purge()", {}),
   seek: new Signature('seek("earliest", { partition, dryRun })', {
     to: seekPosition,
     options: optionsOf<SeekOptions>({ partition: is.integer, dryRun: is.boolean }),
   }),
-  deadLetters: new Signature("deadLetters({ waitMs })", {
-    options: optionsOf({ waitMs: atLeast(0) }),
+  deadLetters: new Signature("deadLetters({ key, waitMs })", {
+    options: optionsOf({ key, waitMs: atLeast(0) }),
   }),
   redrive: new Signature("redrive({ deadLetterOffset })", { deadLetter }),
   discard: new Signature("discard({ deadLetterOffset })", { deadLetter }),

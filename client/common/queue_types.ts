@@ -1,8 +1,50 @@
 /**
- * Arguments and results of the administrative queue operations: purge, seek and redrive.
+ * Arguments and results of the administrative queue operations: list, cancel, seek and redrive.
  *
  * @module
  */
+
+import type { JobState } from "../calls/job_listing.ts";
+import type { Bytes } from "./message_types.ts";
+import type { ReceivedMessage } from "./received_message.ts";
+
+/** Selects the jobs of `queue.jobs()`. All conditions must hold. */
+export interface JobFilter {
+  /** Without `partition`, only the partitions that the usual partitioners choose are read. */
+  readonly key?: Bytes;
+  readonly partition?: number;
+  /** Only the job at this offset of `partition`. */
+  readonly offset?: number;
+  /** Text that the message contains. */
+  readonly search?: string;
+  /** Default: `available`, `delayed` and `acquired`. */
+  readonly state?: JobState | "all" | readonly JobState[];
+}
+
+/** A message, and its state in a queue. You can pass it to `queue.cancel()`. */
+export type ListedJob = ReceivedMessage & {
+  readonly topicId: string;
+  /** `notPending` means finished or dead-lettered, if there are too many dead letters to tell. */
+  readonly state: JobState | "notPending";
+  /** Number of completed delivery attempts, or `null` if the queue no longer knows it. */
+  readonly attempts: number | null;
+  /** When a delayed job becomes available, in milliseconds since the Unix epoch. */
+  readonly dueMs: number | null;
+  /** The worker that holds an acquired job. */
+  readonly worker: string | null;
+};
+
+/** The result of `queue.counts()`. */
+export interface QueueCounts {
+  /** Jobs that wait for a worker. It and `delayed` are estimates if the two bounds differ. */
+  readonly available: number;
+  readonly availableMin: number;
+  readonly availableMax: number;
+  readonly acquired: number;
+  readonly delayed: number;
+  /** Dead letters that have not been redriven or discarded. */
+  readonly deadLetters: number;
+}
 
 /**
  * The target of a seek. A `Date` selects the first message at or after that time. An offset needs a
@@ -31,6 +73,7 @@ export interface SeekChange {
 
 /** A dead letter that has not been redriven. */
 export interface DeadLetter {
+  readonly deadLetterTopic: string;
   /** Offset in the dead-letter topic. It identifies the dead letter for a redrive. */
   readonly deadLetterOffset: number;
   /** Partition of the original message. */

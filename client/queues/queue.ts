@@ -11,9 +11,14 @@
 
 import { type Clock, sleep } from "../../world/clock.ts";
 import { untilReturned } from "../../world/until_returned.ts";
-import { InvalidRequestError, ServerError } from "../common/errors.ts";
+import {
+  ClientError,
+  InvalidRequestError,
+  ServerError,
+  UnavailableError,
+} from "../common/errors.ts";
 import type { AbortLinks } from "../calls/abort_links.ts";
-import type { HttpRequest, HttpTransport } from "../transport/http_transport.ts";
+import type { HttpTransport } from "../transport/http_transport.ts";
 import { makeObservable, requireChoice } from "../calls/iteration.ts";
 import type { Job, RunningJob } from "./job.ts";
 import {
@@ -26,6 +31,9 @@ import {
 import { QueueRequests, REQUEST_JOBS_MAX, RETRY_MS, settingsOf } from "./queue_requests.ts";
 import type {
   DeadLetter,
+  JobFilter,
+  ListedJob,
+  QueueCounts,
   RedriveResult,
   SeekChange,
   SeekOptions,
@@ -36,7 +44,18 @@ import { type JobFailure, QueueWorker } from "./queue_worker.ts";
 import type { RunningWorkers } from "../calls/running_workers.ts";
 import { QUEUE } from "../calls/signatures.ts";
 import { redriveAll } from "./redrive_all.ts";
-import type { MessagePosition } from "../common/message_types.ts";
+import type { Bytes, MessagePosition } from "../common/message_types.ts";
+import { messageOfJson, ReceivedMessage } from "../common/received_message.ts";
+import type { Consumer } from "../consumer/consumer.ts";
+import {
+  decideByKey,
+  decideJobs,
+  gapsOf,
+  type Http,
+  type JobOutcome,
+  jobPages,
+  keyText,
+} from "../calls/job_listing.ts";
 
 const CONCURRENCY_MAX = 10_000;
 /** Maximum timer delay. The runtime fires longer timers immediately. */
@@ -53,13 +72,19 @@ export interface QueueDeps {
   /**
    * Sends an administrative request. Unlike the transport, it rejects after the client is closed.
    */
-  readonly http: <T>(request: HttpRequest, body?: unknown) => Promise<T>;
+  readonly http: Http;
+  readonly consumer: Pick<Consumer, "fetch">;
   readonly workers: RunningWorkers;
   readonly links: AbortLinks;
   readonly clock: Clock;
   /** The client's request timeout. */
   readonly timeoutMs: number;
 }
+
+/** A job's position. With `topicId`, it can't name a job of a re-created topic. */
+type JobPosition = MessagePosition & { readonly topicId?: string };
+/** All jobs with a key, or those at some positions. */
+type JobChoice = { readonly key: Bytes; readonly partition?: number } | readonly JobPosition[];
 
 /** What differs between the loop over jobs and the loop over batches. */
 interface LoopShape<T> {
@@ -78,7 +103,7 @@ interface LoopShape<T> {
  * exception, so both release the current job as failed. Call `job.accept()` before `break`.
  */
 export class Queue implements AsyncIterable<Job> {
-  readonly #topic: string;
+  readonly #name: { readonly topic: string; readonly queue: string };
   readonly #options: QueueOptions;
   readonly #deps: QueueDeps;
   readonly #requests: QueueRequests;
@@ -92,7 +117,7 @@ export class Queue implements AsyncIterable<Job> {
   constructor(options: QueueOptions & { topic: string; name: string }, deps: QueueDeps) {
     validateRange("maxPrefetch", options.maxPrefetch ?? 0, { min: 0, max: REQUEST_JOBS_MAX });
     validateRange("drainMs", options.drainMs ?? 0, { min: 0, max: DRAIN_MS_MAX });
-    this.#topic = options.topic;
+    this.#name = { topic: options.topic, queue: options.name };
     this.#options = options;
     this.#deps = deps;
     this.#requests = new QueueRequests(deps.transport, options);
@@ -221,6 +246,59 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
+   * Creates the queue, unless it exists. Otherwise its first worker or cancel does that.
+   *
+   * @throws {UnknownTopicError} if the topic doesn't exist.
+   */
+  async create(): Promise<void> {
+    QUEUE.create.validate(arguments);
+    await this.#deps.http(`PUT ${this.#requests.path()}`, { settings: {} });
+  }
+
+  /**
+   * Counts the jobs by their state.
+   *
+   * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
+   */
+  async counts(): Promise<QueueCounts> {
+    QUEUE.counts.validate(arguments);
+    const { acquired, available, availableMax, availableMin, deadLetters, delayed, ...rest } =
+      await this.#deps.http<QueueCounts & { unavailablePartitions: number }>(
+        `GET ${this.#requests.path()}`,
+      );
+    if (rest.unavailablePartitions > 0) {
+      throw new UnavailableError("The jobs of an unavailable partition can't be counted: retry.");
+    }
+    return { available, availableMin, availableMax, acquired, delayed, deadLetters };
+  }
+
+  /**
+   * Iterates over the jobs and their states, oldest first. It takes no job from the workers.
+   *
+   * @throws {ClientError} after the last job, if some messages could not be examined.
+   * @example
+   * ```ts ignore
+   * for await (const job of queue.jobs({ key: "order 17" })) console.log(job.state, job.dueMs);
+   * ```
+   */
+  async *jobs(filter: JobFilter = {}): AsyncGenerator<ListedJob, void, undefined> {
+    QUEUE.jobs.validate(arguments);
+    const state = filter.state && [filter.state].flat();
+    const gaps: string[] = [];
+    for await (const page of jobPages(this.#deps.http, { ...filter, ...this.#name, state })) {
+      for (const job of page.jobs) {
+        const { attempts, dueTime, state, worker } = job;
+        const dueMs = dueTime === null ? null : Date.parse(dueTime);
+        const status = { topicId: page.topicId, state, attempts, dueMs, worker };
+        const message = new ReceivedMessage(messageOfJson({ ...job, headers: [...job.headers] }));
+        yield Object.assign(message, status);
+      }
+      gaps.push(...gapsOf(page));
+    }
+    if (gaps.length > 0) throw new ClientError(`The list is incomplete. ${gaps.join(" ")}`);
+  }
+
+  /**
    * Changes the given retry settings of the queue, which all its workers share. Creates the queue
    * if it doesn't exist.
    *
@@ -244,32 +322,58 @@ export class Queue implements AsyncIterable<Job> {
   }
 
   /**
-   * Cancels a job in this queue. It doesn't become a dead letter, and only a {@link seek} brings it
-   * back.
+   * Cancels the jobs with a key, or at the positions that `produce()` has returned. They don't
+   * become dead letters, and only a {@link seek} back replays them. Creates the queue if needed.
    *
-   * @param job The position that `produce()` has returned.
-   * @returns `false` if the job is not pending: it is done, cancelled or dead-lettered.
-   * @throws {ServerError} if a worker holds the job, or the queue doesn't exist.
+   * @returns The outcome for each job, so none if no job has the key. The code `done` means that
+   * this call has cancelled it. With `mayHaveRun`, a worker may have started it before.
+   * @throws {TopicRecreatedError} if a position is from a deleted topic of the same name.
+   * @throws {ClientError} if a job with the key may have been missed. Repeat the call.
    */
-  async cancel(job: MessagePosition): Promise<boolean> {
-    QUEUE.cancel.validate(arguments);
-    return await this.#actOn(job, "cancel");
-  }
-
+  cancel(jobs: JobChoice & { offset?: never }): Promise<JobOutcome[]>;
   /**
-   * Ends the delay or the backoff of a job in this queue.
+   * Cancels one job. To learn the reason, or whether the job may have run, pass an array.
    *
-   * @returns `false` as for {@link cancel}.
-   * @throws {ServerError} if the queue doesn't exist.
+   * @returns `false` if the job is not pending: it is done, cancelled or dead-lettered.
+   * @throws {ServerError} with the code `conflict` if a worker holds the job.
    */
-  async runNow(job: MessagePosition): Promise<boolean> {
-    QUEUE.runNow.validate(arguments);
-    return await this.#actOn(job, "run");
+  cancel(job: JobPosition): Promise<boolean>;
+  async cancel(jobs: JobChoice | JobPosition): Promise<JobOutcome[] | boolean> {
+    QUEUE.cancel.validate(arguments);
+    return await this.#actOn(jobs, "cancel");
   }
 
-  async #actOn({ offset, partition }: MessagePosition, action: "cancel" | "run"): Promise<boolean> {
+  /** Ends the delay or the backoff of jobs. It takes and returns the same as {@link cancel}. */
+  runNow(jobs: JobChoice & { offset?: never }): Promise<JobOutcome[]>;
+  /** Ends the delay or the backoff of one job. Returns `false` if it is not pending. */
+  runNow(job: JobPosition): Promise<boolean>;
+  async runNow(jobs: JobChoice | JobPosition): Promise<JobOutcome[] | boolean> {
+    QUEUE.runNow.validate(arguments);
+    return await this.#actOn(jobs, "run");
+  }
+
+  async #actOn(
+    jobs: JobChoice | JobPosition,
+    action: "cancel" | "run",
+  ): Promise<JobOutcome[] | boolean> {
+    const { http } = this.#deps;
+    const decision = { ...this.#name, action };
+    if ("length" in jobs) {
+      const [topicId, otherId] = new Set(jobs.flatMap(({ topicId }) => topicId ?? []));
+      if (otherId === undefined) return await decideJobs(http, { ...decision, jobs, topicId });
+      throw new InvalidRequestError(
+        "The positions are from different topics, or from a deleted one.",
+      );
+    }
+    if (!("offset" in jobs) || jobs.offset === undefined) {
+      const { key, partition } = jobs as Extract<JobChoice, { key: Bytes }>;
+      const { gaps, outcomes } = await decideByKey(http, { ...decision, key, partition });
+      if (gaps.length === 0) return outcomes;
+      throw new ClientError(`A job with this key may have been missed. ${gaps.join(" ")}`);
+    }
+    const { offset, partition, topicId } = jobs;
     try {
-      await this.#deps.http(`POST ${this.#requests.path(["jobs", partition, offset, action])}`);
+      await http(`POST ${this.#requests.path(["jobs", partition, offset, action], { topicId })}`);
       return true;
     } catch (error) {
       if (error instanceof ServerError && error.code === "leaseLost") return false;
@@ -300,25 +404,41 @@ export class Queue implements AsyncIterable<Job> {
    * Iterates over the dead letters that have not been redriven, oldest first.
    *
    * @param options `waitMs` is the maximum time to wait for the queue and its first dead letter.
-   * Default: 0.
+   * Default: 0. `key` selects those with this key.
    * @throws {ServerError} if the queue doesn't exist, or a partition is unavailable.
    */
   async *deadLetters(
-    options: { waitMs?: number } = {},
+    options: { key?: Bytes; waitMs?: number } = {},
   ): AsyncGenerator<DeadLetter, void, undefined> {
     QUEUE.deadLetters.validate(arguments);
     const { clock } = this.#deps;
     const endMs = clock.nowMs() + (options.waitMs ?? 0);
     while (clock.nowMs() < endMs && !await this.#hasDeadLetters()) await sleep(clock, RETRY_MS);
+    const key = options.key === undefined ? undefined : keyText(options.key);
     let after: number | undefined;
     while (true) {
-      const page: { deadLetters: DeadLetter[]; next: number | null } = await this.#deps.http(
-        `GET ${this.#requests.path(["dead-letters"], { after })}`,
-      );
-      yield* page.deadLetters;
+      const page: { topic: string; deadLetters: DeadLetter[]; next: number | null } = await this
+        .#deps.http(
+          `GET ${this.#requests.path(["dead-letters"], { after, key })}`,
+        );
+      yield* page.deadLetters.map((letter) => ({ ...letter, deadLetterTopic: page.topic }));
       if (page.next === null) return;
       after = page.next;
     }
+  }
+
+  /**
+   * Returns the whole message of a dead letter, with its key and headers. It needs the right to
+   * read the dead-letter topic.
+   *
+   * @throws {ClientError} if the message was deleted from that topic.
+   */
+  async readDeadLetter(deadLetter: DeadLetter): Promise<ReceivedMessage> {
+    QUEUE.readDeadLetter.validate(arguments);
+    const { deadLetterOffset: offset, deadLetterTopic: topic } = deadLetter;
+    const { messages } = await this.#deps.consumer.fetch(`${topic}/0`, offset, { maxBytes: 1 });
+    if (messages[0]?.offset === offset) return messages[0];
+    throw new ClientError(`${topic} has no readable message at offset ${offset}.`);
   }
 
   /**
@@ -370,7 +490,7 @@ export class Queue implements AsyncIterable<Job> {
   #startWorker(shape: { concurrency: number; hasBatches: boolean }): QueueWorker {
     const { clock, timeoutMs, workers } = this.#deps;
     const worker = new QueueWorker({
-      topic: this.#topic,
+      topic: this.#name.topic,
       requests: this.#requests,
       links: this.#deps.links,
       total: this.#total,

@@ -17,6 +17,7 @@ const STEPS = [
   ["checkout.mjs", /(accepted[^]*){3}/, true],
   ["charge.mjs", /rejected/, true],
   ["dead.mjs", /negative amount/, false],
+  ["remind.mjs", /^delayed \d+\n\[ .done. \]/, false],
   ["status.mjs", /accepted/, false],
 ] as const;
 

@@ -1,0 +1,92 @@
+/** An application sends a job once, finds it by its key, and cancels it. */
+
+import assert from "node:assert/strict";
+import { TopicRecreatedError, WalrusClient } from "../client/mod.ts";
+import { LONG_TIMEOUT } from "./helpers/client/mod.ts";
+import { startTestNode } from "./helpers/test_node.ts";
+
+const REMINDER = { key: "order 17", value: { to: "ada" }, delayMs: 86_400_000 };
+
+function test(name: string, work: (client: WalrusClient, other: WalrusClient) => Promise<void>) {
+  Deno.test(name, async () => {
+    await using node = await startTestNode();
+    await using client = await WalrusClient.connect(node.address, LONG_TIMEOUT);
+    await using other = await WalrusClient.connect(node.address, LONG_TIMEOUT);
+    await client.createTopic("t", { partitions: 3 });
+    await work(client, other);
+  });
+}
+
+const jobsOf = (client: WalrusClient) => Array.fromAsync(client.queue("t", "q").jobs());
+
+test("produce() with an idempotency key stores a delayed job once", async (client, other) => {
+  const options = { idempotencyKey: "remind Zoë\n17 %" };
+  const first = await client.produce("t", REMINDER, options);
+  await assert.rejects(
+    other.produce("t", { ...REMINDER, delayMs: 1 }, options),
+    { code: "idempotencyKeyReused" },
+  );
+  await client.alterTopic("t", { partitions: 7 });
+  assert.deepEqual(await other.produce("t", REMINDER, options), first);
+  const [job, second] = await jobsOf(client);
+  assert.deepEqual([job!.state, job!.json(), second], ["delayed", REMINDER.value, undefined]);
+  assert.equal(job!.dueMs, job!.timestampMs! + REMINDER.delayMs);
+});
+
+test("produce() with an idempotency key keeps an array in one partition", async (client) => {
+  const messages = ["a", { key: "k", value: "b" }, "c"];
+  for (const idempotencyKey of "abcdef") {
+    const { offset, partition } = await client.produce("t", messages, { idempotencyKey });
+    const fetched = await client.fetch(`t/${partition}`, offset);
+    assert.deepEqual(fetched.messages.map((each) => each.text()), ["a", "b", "c"]);
+  }
+  const spread = [..."abcdef"].map((key) => ({ key, value: "" }));
+  await assert.rejects(client.produce("t", spread, { idempotencyKey: "x" }), /produceMany/);
+});
+
+test(
+  "A transaction with an idempotency key commits once, and has positions",
+  async (client, other) => {
+    const [first, second] = await Array.fromAsync(
+      [client, other],
+      (each) =>
+        each.transaction((transaction) => {
+          transaction.put("t", REMINDER);
+          return transaction;
+        }, { idempotencyKey: "request 1" }),
+    );
+    assert.deepEqual(first!.positions, second!.positions);
+    const [job, duplicate] = await jobsOf(client);
+    assert.equal(duplicate, undefined);
+    const { offset, partition, topicId } = job!;
+    assert.deepEqual(first!.positions, [{ topic: "t", topicId, partition, offset, count: 1 }]);
+  },
+);
+
+test("cancel() and runNow() report the outcome of each job with a key", async (client) => {
+  const queue = client.queue("t", "q", { follow: false });
+  await queue.create();
+  await client.produceMany("t", [REMINDER, REMINDER, { ...REMINDER, key: "order 18" }]);
+  assert.partialDeepStrictEqual(await queue.counts(), { available: 0, delayed: 3 });
+  const codes = async (call: Promise<{ code: string }[]>) => (await call).map(({ code }) => code);
+  assert.deepEqual(await codes(queue.cancel({ key: "order 17" })), ["done", "done"]);
+  assert.deepEqual(await codes(queue.cancel({ key: "order 17" })), ["cancelled", "cancelled"]);
+  assert.deepEqual(await codes(queue.cancel({ key: "order 1" })), []);
+  assert.deepEqual(await codes(queue.runNow({ key: "order 18" })), ["done"]);
+  await queue.each((job) => job.reject("no"));
+  const letter = (await queue.deadLetters({ key: "order 18", waitMs: 60_000 }).next()).value!;
+  const message = await queue.readDeadLetter(letter);
+  assert.deepEqual([message.keyText(), message.json()], ["order 18", REMINDER.value]);
+  assert.deepEqual(await Array.fromAsync(queue.deadLetters({ key: "order 17" })), []);
+});
+
+test("A stored position can't cancel a job of a re-created topic", async (client) => {
+  const position = JSON.parse(JSON.stringify(await client.produce("t", REMINDER)));
+  await client.deleteTopic("t");
+  await client.createTopic("t", { partitions: 3 });
+  await client.produce("t", REMINDER);
+  for (const jobs of [position, [position]]) {
+    await assert.rejects(client.queue("t", "q").cancel(jobs), TopicRecreatedError);
+  }
+  assert.deepEqual((await jobsOf(client)).map(({ state }) => state), ["delayed"]);
+});
