@@ -33,6 +33,7 @@ import type { NodeReport } from "./node_report_schema.ts";
 
 /** Duration from which `check` notes a saturation, in milliseconds. */
 const SATURATED_MS_MIN = 30_000;
+const HIDDEN = "that you may not describe";
 
 /** Input of {@link problemsOf}. */
 export interface ClusterView extends
@@ -100,12 +101,26 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["backup.md#tiered-storage", all.flatMap(tieredStorageProblems)],
     ["runbooks/queues.md#queue-blocked", all.flatMap(queueProblems)],
     ["runbooks/queues.md#queue-lost-messages", lostJobProblems(all, view)],
+    ["authorization.md", hiddenProblems(all)],
     ["runbooks/nodes.md#certificate-expiring", all.flatMap(certificateProblems)],
     ["authorization.md", accessProblems(queriedNode.access)],
     ["logins.md", loginProblems(queriedNode.access)],
     ["upgrade.md", upgradeProblems(view)],
   ];
   return sources.flatMap((source) => withRunbook(...source));
+}
+
+/** Reports the problems whose rows `visibleStatus` has removed. */
+function hiddenProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
+  const all = statuses.flatMap(({ hiddenProblems = [] }) => hiddenProblems);
+  return Array.from(
+    new Map(all.map((each) => [each.text, each])).values(),
+    ({ severity, text }) => ({
+      severity,
+      text: `${text}, in a topic or queue ${HIDDEN}`,
+      advice: "An administrator can see which: walrus cli check",
+    }),
+  );
 }
 
 /** One incident may be chance, so this is only a note. */
@@ -373,7 +388,9 @@ function replicaAdvice({ expectedNodes, nodes, unhealthy }: ReplicaView): string
  */
 function exclusionProblems({ count, names }: ClusterView["notBackedUp"]): ClusterProblem[] {
   if (count === 0) return [];
-  const listed = listNames(names, { total: count, max: names.length });
+  const listed = names.length === 0
+    ? `${counted(count, "topic")} ${HIDDEN}`
+    : listNames(names, { total: count, max: names.length });
   return [{
     severity: "note",
     text: `excluded from the backup by backup.enable=false: ${listed}`,
@@ -398,8 +415,7 @@ export function partitionProblems({ holes, offline }: UnhealthyPartitions): Clus
   if (holes.partitions > 0) {
     const names = partitionsText(holes, holes.names.length);
     const count = segments(holes.segments);
-    const example = holes.names[0];
-    const state = suggestCommand("walrus cli state", [example!]);
+    const state = suggestCommand("walrus cli state", [holes.names[0] ?? "PARTITION"]);
     problems.push({
       severity: "note",
       text: `${names}: the restored backup lacked ${count}, so reads of that range fail`,
@@ -543,7 +559,12 @@ function lostJobProblems(
 }
 
 function partitionsText({ names, partitions }: AffectedSegments, max = NAMED_MAX): string {
-  return listNames(names, { max, total: partitions, noun: "partitions" });
+  if (names.length === 0) return `${counted(partitions, "partition")} ${HIDDEN}`;
+  return listNames(names, {
+    max: Math.min(max, names.length),
+    total: partitions,
+    noun: "partitions",
+  });
 }
 
 function segments(count: number): string {

@@ -52,7 +52,7 @@ export class MisplacedSegments {
   }
 
   /** Counts the partition's segments. With an explicit replica assignment, none is misplaced. */
-  add({ assigned, name, segments }: PartitionInfo): void {
+  add({ assigned, segments }: PartitionInfo, name: string | null = null): void {
     this.zoneDependent.add(name, Number(this.#dependsOnZone(segments.at(-1)!.replicas)));
     if (assigned !== undefined) return;
     let zone = 0;

@@ -19,6 +19,7 @@ import {
 import {
   type BackgroundJobReport,
   type BackgroundJobs,
+  type ClusterProblem,
   FSYNC_POLICY,
   type NodeConfig,
 } from "../common/mod.ts";
@@ -82,6 +83,8 @@ export interface NodeStatus {
   readonly damage: readonly DamagedSegment[];
   /** Number of further such segments, in topics that the caller can't describe. */
   readonly hiddenDamageCount?: number;
+  /** The kinds of problems in the other rows that the caller can't describe. */
+  readonly hiddenProblems?: readonly Pick<ClusterProblem, "severity" | "text">[];
   readonly mirrors: readonly MirrorReport[];
   /** The nodes that this node considers impaired, after repeated harm. */
   readonly impaired: readonly { readonly node: number; readonly reason: string }[];

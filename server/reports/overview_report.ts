@@ -79,19 +79,18 @@ export async function overviewReport(
   let isRestored = false;
   const misplaced = new MisplacedSegments(state, view);
   for (const partition of [...state.partitions.values()]) {
-    if (!view.isVisible(partition.topic.name)) continue;
+    // The problems cover the cluster, whoever asks. Only their names are hidden.
+    const name = view.isVisible(partition.topic.name) ? partition.name : null;
     if (++visited % ROWS_PER_CHECK === 0) await view.maybeYield();
-    addHealth(unhealthy, { partition, view });
-    misplaced.add(partition);
+    addHealth(unhealthy, { name, partition, view });
+    misplaced.add(partition, name);
     isRestored ||= partition.segments.some(({ isTruncatedByRestore }) => isTruncatedByRestore);
     // Internal topics appear only among the problems.
     if (isInternal(partition.topic.name)) continue;
-    unhealthy.unreplicated.add(
-      partition.name,
-      Number(openSegmentOf(partition).replicas.length === 1),
-    );
-    topics.add(partition.topic.name);
+    unhealthy.unreplicated.add(name, Number(openSegmentOf(partition).replicas.length === 1));
     if (!isBackedUp(partition.topic)) notBackedUp.add(partition.topic.name);
+    if (name === null) continue;
+    topics.add(partition.topic.name);
     partitions++;
     segments += totalSegmentsOf(partition);
     recent.push(partition);
@@ -108,7 +107,10 @@ export async function overviewReport(
     expectedNodes: state.expectedNodes,
     metadataVersion: state.format,
     settingConflicts: settingConflictsOf(state),
-    notBackedUp: { count: notBackedUp.size, names: [...notBackedUp].slice(0, EXCLUDED_MAX) },
+    notBackedUp: {
+      count: notBackedUp.size,
+      names: [...notBackedUp].filter((name) => view.isVisible(name)).slice(0, EXCLUDED_MAX),
+    },
     recent: newestOf(recent).map((partition) => (
       {
         partition,
@@ -128,9 +130,9 @@ function lastSealMs({ segments }: PartitionInfo): number {
 
 function addHealth(
   unhealthy: UnhealthyPartitions,
-  { partition, view }: { partition: PartitionInfo; view: OverviewInput },
+  { name, partition, view }: { name: string | null; partition: PartitionInfo; view: OverviewInput },
 ): void {
-  const { name, topic: { replicationFactor } } = partition;
+  const { replicationFactor } = partition.topic;
   const isUnderReplicated = view.underReplication(partition);
   let underReplicated = 0;
   let lossy = 0;

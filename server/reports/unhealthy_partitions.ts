@@ -15,11 +15,12 @@ export class AffectedSegments {
   /** The names of the first affected partitions. */
   readonly names: string[] = [];
 
-  /** Adds a partition, unless none of its segments is affected. */
-  add(name: string, segments: number): void {
+  /** Adds a partition, unless none of its segments is affected. A hidden one has no name. */
+  add(name: string | null, segments: number): void {
     if (segments === 0) return;
     this.segments += segments;
-    if (this.partitions++ < NAMES_MAX) this.names.push(name);
+    this.partitions++;
+    if (name !== null && this.names.length < NAMES_MAX) this.names.push(name);
   }
 }
 

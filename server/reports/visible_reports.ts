@@ -8,7 +8,8 @@ import type { BackgroundJobReport } from "../common/mod.ts";
 import type { MetricTable, ResourceLabels } from "../metrics/mod.ts";
 import type { NodeStatus } from "./node_status.ts";
 import type { Acls } from "../calls/mod.ts";
-import type { MirrorReport } from "../features/mirror/mod.ts";
+import { type MirrorReport, mostSevere } from "../features/mirror/mod.ts";
+import { OLD_TRANSACTION_MS } from "../features/transactions/mod.ts";
 
 /** Omits the samples whose labels name a topic, group or queue that the caller cannot describe. */
 export function visibleMetrics(
@@ -42,6 +43,7 @@ export function visibleStatus(acls: Acls, status: NodeStatus): NodeStatus {
     ),
     // `check` must fail for every caller.
     hiddenDamageCount: damage.length - visibleDamage.length,
+    hiddenProblems: hiddenProblemsOf(acls, status),
     access: canDescribeAll ? status.access : { ...status.access, oldPasswordUsers: [] },
     jobs: canDescribeAll ? jobs : jobs.map(withoutErrors),
     limits: limits.map((limit) =>
@@ -56,6 +58,23 @@ export function visibleStatus(acls: Acls, status: NodeStatus): NodeStatus {
     openTransactions: openTransactions.filter(canDescribePartition),
     queues: queues.filter((row) => canDescribe(acls, row)),
   };
+}
+
+/** Returns each kind of problem that `check` would report for a row that the caller can't see. */
+function hiddenProblemsOf(
+  acls: Acls,
+  { compaction: { keyless, waiting }, openTransactions, queues }: NodeStatus,
+): NonNullable<NodeStatus["hiddenProblems"]> {
+  const isHidden = ({ partition }: { partition: string }) => !acls.canDescribeTopic(partition);
+  const hiddenQueues = queues.filter((row) => !canDescribe(acls, row));
+  const isOld = openTransactions.some((row) => isHidden(row) && row.openMs >= OLD_TRANSACTION_MS);
+  const kinds = [
+    ["warning", "an old transaction blocks consumers", isOld],
+    ["warning", "jobs were lost", hiddenQueues.some(({ unacceptedLost }) => unacceptedLost)],
+    ["note", "jobs are blocked", hiddenQueues.some(({ isFull, problem }) => isFull || problem)],
+    ["note", "compaction is incomplete", [...keyless, ...waiting].some(isHidden)],
+  ] as const;
+  return kinds.flatMap(([severity, text, exists]) => exists ? { severity, text } : []);
 }
 
 function canDescribe(
@@ -79,10 +98,11 @@ function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
 /** A mirror's problems name topics, hosts and files. */
 function withoutDetails(mirror: MirrorReport): MirrorReport {
   const advice = "An administrator can see why: walrus cli mirror status";
-  const problems = mirror.problems.slice(0, 1).map((each) => ({
-    ...each,
-    text: `a part is ${each.kind}`,
-    advice,
-  }));
+  const problems = mostSevere(mirror.problems.toSorted((a, b) => b.forMs - a.forMs)).slice(0, 1)
+    .map((each) => ({
+      ...each,
+      text: `a part is ${each.kind}`,
+      advice,
+    }));
   return { ...mirror, problems };
 }
