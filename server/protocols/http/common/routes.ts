@@ -121,15 +121,18 @@ export function route<Spec extends RouteSpec>(
     responses: { [status]: response, ...PROBLEMS },
   };
   const jsonSchema = (body as Partial<JsonContent<z.ZodType>>)?.content?.[JSON_TYPE]?.schema;
-  const isUnconditional = method !== "GET" && !input.headers?.shape["if-match"];
+  const unchecked = method === "GET"
+    ? []
+    : ["If-Match", "If-None-Match"].filter((name) => !input.headers?.shape[name.toLowerCase()]);
   const isOnlyJson = Object.keys(body?.content ?? {}).length === 1;
   const respond = async (context: Context<AppEnv>, deps: HttpDeps): Promise<Response> => {
     const call = new ValidatedCall(context, { deps, input });
     if (jsonSchema) {
       call.json = await readJson(context, { jsonSchema, isOnlyJson, isRequired: !!json });
     }
-    if (isUnconditional && context.req.header("if-match") !== undefined) {
-      throw invalidRequest("this route can't check If-Match: send the request without it");
+    for (const name of unchecked) {
+      if (context.req.header(name) === undefined) continue;
+      throw invalidRequest(`this route can't check ${name}: send the request without it`);
     }
     const result = await handle(call as RouteCall as RouteCall & InputOf<Spec>);
     if (result instanceof Response) return result;

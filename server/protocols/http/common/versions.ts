@@ -20,9 +20,12 @@ export const IfMatch = z.object({
     .describe("The `version` that you have seen. If it is outdated, the response is 412"),
 });
 
-/** Returns the tags in a list such as `"a", W/"b"` (RFC 9110, 13.1). Quotes are optional. */
+/**
+ * Returns the tags in a list such as `"a", W/"b"` (RFC 9110, 13.1). Quotes are optional. `"*"` keeps
+ * them, because it is an ordinary tag.
+ */
 export function tagsIn(header: string): string[] {
-  return header.split(",").map((tag) => tag.trim().replace(/^"(.*)"$/, "$1"));
+  return header.split(",").map((tag) => tag.trim().replace(/^"(?!\*")(.*)"$/, "$1"));
 }
 
 /** Returns the condition of a request. */

@@ -102,16 +102,18 @@ function responseWith(
     "cache-control": "no-cache",
     "content-security-policy": CONTENT_SECURITY_POLICY,
     "content-type": TYPES[name.split(".").at(-1)!]!,
-    etag,
+    // The tag is weak, because it stands for both encodings.
+    "etag": `W/${etag}`,
     "referrer-policy": "no-referrer",
     "vary": "accept-encoding",
   });
-  // A proxy that compresses weakens the tag.
   const known = tagsIn(request.headers.get("if-none-match")?.replaceAll("W/", "") ?? "");
-  if (known.includes(tagsIn(etag)[0]!)) {
+  if (known.includes("*") || known.includes(tagsIn(etag)[0]!)) {
     return new Response(null, { status: 304, headers });
   }
-  const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
+  const acceptsGzip = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/i.test(
+    request.headers.get("accept-encoding") ?? "",
+  );
   if (acceptsGzip) headers.set("content-encoding", "gzip");
   return new SharedResponse(acceptsGzip ? gzipped : plain, headers);
 }

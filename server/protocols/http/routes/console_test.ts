@@ -14,6 +14,8 @@ Deno.test("Console assets are compressed for clients that accept compression", a
   const packed = await app.request("/main.js", { headers: { "accept-encoding": "br, gzip" } });
   assert.equal(packed.headers.get("content-encoding"), "gzip");
   assert.deepEqual(await packed.bytes(), FILES["main.js"]);
+  const refused = await app.request("/main.js", { headers: { "accept-encoding": "gzip;q=0, br" } });
+  assert.equal(refused.headers.get("content-encoding"), null);
 });
 
 Deno.test("Console assets are resent only if they have changed", async () => {
@@ -22,6 +24,8 @@ Deno.test("Console assets are resent only if they have changed", async () => {
   const headers = { "if-none-match": etag };
   assert.equal((await app.request("/main.js", { headers })).status, 304);
   assert.equal((await app.request("/", { headers })).status, 200);
+  assert.equal((await app.request("/", { headers: { "if-none-match": "*" } })).status, 304);
+  assert.match(etag, /^W\//);
 });
 
 Deno.test("The console's content security policy allows only its own script", async () => {
