@@ -100,9 +100,11 @@ export function requireStrictLz4Frame(compressed: Uint8Array): void {
   if (flags & RESERVED_FLAG || compressed[BLOCK_SIZE_AT]! & RESERVED_SIZE_BITS) {
     throw new MalformedError("the frame's header has a reserved bit set.");
   }
+  if (flags & HAS_DICTIONARY) throw new MalformedError("the frame names a dictionary.");
   const blockBytesMax = BLOCK_BYTES_MAX[compressed[BLOCK_SIZE_AT]! >>> 4]!;
   let end = checksumAt + 1 + LENGTH_BYTES + (flags & HAS_CONTENT_CHECKSUM ? CHECKSUM_BYTES : 0);
   for (const { bytes: { length } } of blocksOf(compressed)) {
+    if (length === 0) throw new MalformedError("the frame has an empty block.");
     if (length > blockBytesMax) {
       throw new MalformedError(
         `a block has ${length} bytes, but the frame allows ${blockBytesMax}.`,

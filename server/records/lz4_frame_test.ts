@@ -24,7 +24,9 @@ Deno.test("requireStrictLz4Frame() accepts only frames that Kafka's clients read
   assert.throws(() => check(`604082${plainBlock(65_537)}00000000`), /a block has 65537 bytes/);
   assert.throws(() => check("6040820000000000"), /ends at byte 11 of 12/);
   assert.throws(() => check("6440a700000000"), /ends at byte 15 of 11/);
-  for (const header of ["6240", "6041"]) {
+  assert.throws(() => check(`604082${plainBlock(0)}00000000`), /empty block/);
+  const headers = [["6240", "reserved"], ["6041", "reserved"], ["614001000000", "dictionary"]];
+  for (const [header, reason] of headers) {
     const errors = Array.from({ length: 256 }, (_, checksum) => {
       try {
         return check(`${header}${Uint8Array.of(checksum).toHex()}00000000`);
@@ -32,6 +34,6 @@ Deno.test("requireStrictLz4Frame() accepts only frames that Kafka's clients read
         return (error as Error).message;
       }
     });
-    assert.ok(!errors.includes(undefined) && errors.some((text) => text!.includes("reserved")));
+    assert.ok(!errors.includes(undefined) && errors.some((text) => text!.includes(reason!)));
   }
 });
