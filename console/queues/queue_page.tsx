@@ -27,6 +27,7 @@ import {
   type SettingEdits,
   shortCount,
   Table,
+  useDraft,
   useRoute,
 } from "../ui/mod.ts";
 import { DeadLetters, QueueActions } from "./queue_operations.tsx";
@@ -56,7 +57,10 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     polled.refresh();
     setChanges((last) => last + 1);
   };
-  const draft = useState<SettingEdits>({});
+  const draft = useDraft<SettingEdits>(
+    {},
+    { isEmpty: (edits) => Object.keys(edits).length === 0, version: polled.value?.version },
+  );
   const tab = useRoute().query.get("tab") ?? "";
   const actions = isWorker && polled.value && (
     <QueueActions

@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { type Dispatch, type StateUpdater, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import {
   apiPath,
   mayWork,
@@ -19,6 +19,7 @@ import {
 import { pathOf } from "../dead_letters/mod.ts";
 import {
   Dialog,
+  type Draft,
   Field,
   go,
   Input,
@@ -36,9 +37,9 @@ const TOPICS_MAX = 10;
 
 /** A form for a queue's settings. `onChange` resolves when `queue` has been polled again. */
 export function QueueSettings(
-  { draft: [edits, setEdits], onChange, queue }: {
+  { draft: [edits, setEdits, version], onChange, queue }: {
     /** The queue's page holds the edits, so that they survive a change of tabs. */
-    draft: [SettingEdits, Dispatch<StateUpdater<SettingEdits>>];
+    draft: Draft<SettingEdits>;
     queue: QueueDetails;
     onChange: () => Promise<void>;
   },
@@ -47,11 +48,11 @@ export function QueueSettings(
   const may = useMay();
   const mayAlter = mayWork(may, queue) && may("alterConfigs", "group", queue.name);
   const isChanged = Object.keys(edits).length > 0;
-  const { problem, run: save } = useAction<Event>(async () => {
+  const { isBusy, problem, run: save } = useAction<Event>(async () => {
     await request(apiPath(pathOf(queue)), {
       method: "PUT",
       body: { settings: edits },
-      version: queue.version,
+      version,
     });
     await onChange();
     // Keep what the user has typed during the save.
@@ -68,7 +69,9 @@ export function QueueSettings(
         <SettingRows isReadOnly={!mayAlter} settings={settings} edits={edits} onEdits={setEdits} />
         {mayAlter && (
           <footer>
-            <button type="submit" class="primary" disabled={!isChanged}>Save changes</button>
+            <button type="submit" class="primary" disabled={isBusy || !isChanged}>
+              Save changes
+            </button>
             {problem !== null && <Notice isWarning>{problem}</Notice>}
             {isSaved && !isChanged && <Notice>Saved. The changes apply to all nodes.</Notice>}
           </footer>

@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { type Dispatch, type StateUpdater, useEffect, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { compressionWarningOf } from "../../server/common/compression_warning.ts";
 import {
   apiPath,
@@ -20,6 +20,7 @@ import {
 import {
   counted,
   Dialog,
+  type Draft,
   Input,
   Notice,
   Select,
@@ -43,10 +44,15 @@ export interface Update {
   replicationFactor?: number | undefined;
 }
 
+/** Whether the form has no edits. */
+export function isEmptyUpdate(update: Update): boolean {
+  return patchOf(update) === null && update.replicationFactor === undefined;
+}
+
 /** A form for a topic's partition count, replication factor and settings. */
-export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, topic }: {
+export function Settings({ draft: [update, setUpdate, version], nodeCount, onChanged, topic }: {
   /** The topic's page holds the edits, so that they survive a change of tabs. */
-  draft: [Update, Dispatch<StateUpdater<Update>>];
+  draft: Draft<Update>;
   topic: TopicDetails;
   nodeCount: number | null;
   /** Resolves when `topic` has been polled again. */
@@ -63,7 +69,7 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
   );
   const replicationPath = apiPath(["topics", topic.name, "replication"]);
   const moving = usePolled<Replication>(replicationPath, REFRESH_MS).value?.partitionsInProgress;
-  const isChanged = patchOf(update) !== null || update.replicationFactor !== undefined;
+  const isChanged = !isEmptyUpdate(update);
   const compressionWarning = compressionWarningOf(
     topic.settings.find(({ name }) => name === "compression.type")?.value,
   );
@@ -86,10 +92,10 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
     setUpdate((current) => current === update ? { settings: {} } : current);
     setSaved(true);
   };
-  const { problem, run: save } = useAction<Event | null>(async () => {
+  const { isBusy, problem, run: save } = useAction<Event | null>(async () => {
     const warnings = await warningsOf(topic, update);
-    if (warnings.length === 0 && pending === null) await apply(update, topic.id);
-    else setPending({ body: update, version: topic.version, warnings });
+    if (warnings.length === 0 && pending === null) await apply(update, version);
+    else setPending({ body: update, version, warnings });
   });
   // After a refusal, the dialog shows what the update would do now.
   useEffect(() => {
@@ -146,7 +152,9 @@ export function Settings({ draft: [update, setUpdate], nodeCount, onChanged, top
         />
         {mayAlter && (
           <footer>
-            <button type="submit" class="primary" disabled={!isChanged}>Save changes</button>
+            <button type="submit" class="primary" disabled={isBusy || !isChanged}>
+              Save changes
+            </button>
             {problem !== null && <Notice isWarning>{problem}</Notice>}
             {isSaved && !isChanged && <Notice>Saved. The changes apply to all nodes.</Notice>}
           </footer>

@@ -16,11 +16,20 @@ import {
   usePolled,
 } from "../api/mod.ts";
 import { MessagesPage } from "../messages/mod.ts";
-import { bytesText, type Column, count, ItemPage, linkTo, Notice, Table } from "../ui/mod.ts";
+import {
+  bytesText,
+  type Column,
+  count,
+  ItemPage,
+  linkTo,
+  Notice,
+  Table,
+  useDraft,
+} from "../ui/mod.ts";
 import { Consumers } from "./consumers.tsx";
 import { DeleteTopicDialog, TrimDialog } from "./deletion.tsx";
 import { Keys } from "./keys.tsx";
-import { Settings, type Update } from "./settings.tsx";
+import { isEmptyUpdate, Settings, type Update } from "./settings.tsx";
 import { Summary } from "./summary.tsx";
 import { Writers } from "../clients/mod.ts";
 
@@ -62,7 +71,10 @@ export function TopicPage(
     return () => globalThis.clearTimeout(timer);
   }, []);
   const [dialog, setDialog] = useState<"trim" | "delete" | null>(null);
-  const draft = useState<Update>({ settings: {} });
+  const draft = useDraft<Update>(
+    { settings: {} },
+    { isEmpty: isEmptyUpdate, version: polled.value?.version },
+  );
   /** Reloads the messages after each trim. */
   const [trims, setTrims] = useState(0);
   const onTrimmed = () => {

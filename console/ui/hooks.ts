@@ -4,7 +4,15 @@
  * @module
  */
 
-import { useContext, useEffect, useMemo, useRef, useState } from "preact/hooks";
+import {
+  type Dispatch,
+  type StateUpdater,
+  useContext,
+  useEffect,
+  useMemo,
+  useRef,
+  useState,
+} from "preact/hooks";
 import { asRequestError } from "../api/request.ts";
 import { PollStatusContext, useRevision } from "../api/polling.ts";
 
@@ -58,4 +66,23 @@ export function useAction<Input>(
  */
 export function useShown<T>(value: T): T {
   return useMemo(() => value, [useRevision()]);
+}
+
+/** The unsaved edits of a form, and the version of its object to save them against. */
+export type Draft<Edits> = readonly [Edits, Dispatch<StateUpdater<Edits>>, version: string];
+
+/**
+ * Holds a form's edits, with the version at which they began. A poll doesn't move that version, so
+ * a save can't overwrite a change that the user hasn't seen. A refusal does, because the form then
+ * shows the newer values.
+ */
+export function useDraft<Edits>(
+  empty: Edits,
+  { isEmpty, version = "" }: { isEmpty: (edits: Edits) => boolean; version: string | undefined },
+): Draft<Edits> {
+  const [edits, setEdits] = useState(empty);
+  const revision = useRevision();
+  const base = useRef({ revision, version });
+  if (isEmpty(edits) || revision !== base.current.revision) base.current = { revision, version };
+  return [edits, setEdits, base.current.version];
 }

@@ -44,6 +44,7 @@ export function SettingRows({ edits, isReadOnly: isFormReadOnly = false, onEdits
           value={edit === undefined ? setting.value : edit ?? setting.default}
           onChange={change}
         />
+        {edit !== undefined && <small>Now: {settingText(setting, setting.value)}</small>}
         {note}
       </SettingRow>
     );

@@ -172,6 +172,28 @@ async function use(
     await assertUsable(page, "delete-queue");
   });
 
+  for (
+    const [route, request, name, unit] of [
+      ["topics/jobs", "PATCH /v1/topics/jobs", "max.message.bytes", "0000"],
+      ["queues/jobs/mailer", `PUT ${QUEUE}`, "share.delivery.count.limit", ""],
+    ] as const
+  ) {
+    await step(`doesn't overwrite a newer ${name} unseen`, async () => {
+      const row = page.locator(".setting", { hasText: name });
+      const save = () => page.getByRole("button", { name: "Save changes" }).click();
+      await goTo(route);
+      await page.getByRole("link", { name: "Settings" }).click();
+      await page.getByLabel(name).fill(`7${unit}`);
+      await client.http(request, { settings: { [name]: `9${unit}` } });
+      await row.getByText(/^Now: 9/).waitFor(); // A poll has seen the other change.
+      await save();
+      await page.getByText("nothing was done").waitFor();
+      assert.equal(await page.getByLabel(name).inputValue(), `7${unit}`);
+      await save();
+      await page.getByText("Saved. The").waitFor();
+    });
+  }
+
   await step("redrives after a change of settings, but doesn't save a deleted queue", async () => {
     await goTo("queues/jobs/mailer");
     await open("Redrive all…", "its copy is appended");
