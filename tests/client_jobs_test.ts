@@ -1,7 +1,7 @@
 /** An application sends a job once, finds it by its key, and cancels it. */
 
 import assert from "node:assert/strict";
-import { TopicRecreatedError, WalrusClient } from "../client/mod.ts";
+import { partitionOfKey, TopicRecreatedError, WalrusClient } from "../client/mod.ts";
 import { LONG_TIMEOUT } from "./helpers/client/mod.ts";
 import { startTestNode } from "./helpers/test_node.ts";
 
@@ -89,4 +89,22 @@ test("A stored position can't cancel a job of a re-created topic", async (client
     await assert.rejects(client.queue("t", "q").cancel(jobs), TopicRecreatedError);
   }
   assert.deepEqual((await jobsOf(client)).map(({ state }) => state), ["delayed"]);
+});
+
+test("cancel() by key finds its job while transactions keep opening", async (client, other) => {
+  let isDone = false;
+  const writers = Array.from({ length: 4 }, async () => {
+    while (!isDone) await other.transaction((each) => each.put("t", { key: "k", value: "" }));
+  });
+  const partition = partitionOfKey(Buffer.from("k"), 3);
+  try {
+    for (const key of "abcdefghij") {
+      await client.produce(`t/${partition}`, { ...REMINDER, key });
+      const outcomes = await client.queue("t", "q").cancel({ key, partition });
+      assert.deepEqual(outcomes.map(({ code }) => code), ["done"]);
+    }
+  } finally {
+    isDone = true;
+    await Promise.all(writers);
+  }
 });

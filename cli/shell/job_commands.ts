@@ -5,6 +5,7 @@
  * @module
  */
 
+import { RealClock } from "../../world/real/clock.ts";
 import { type Command, Option } from "commander";
 import {
   decideByKey,
@@ -124,7 +125,9 @@ function listCommand(deps: ShellDeps): Command {
         const jobs: ListedJobJson[] = [];
         const gaps: string[] = [];
         let queueExists = true;
-        for await (const page of jobPages(client.http.bind(client), query)) {
+        for await (
+          const page of jobPages(client.http.bind(client), { ...query, clock: new RealClock() })
+        ) {
           jobs.push(...page.jobs);
           gaps.push(...gapsOf(page));
           queueExists = page.queueExists;
@@ -194,7 +197,7 @@ function decisionCommand(
             jobs: [{ partition: partition!, offset: offset! }],
           }),
         }
-        : await decideByKey(http, { ...decision, key, partition });
+        : await decideByKey(http, { ...decision, clock: new RealClock(), key, partition });
       const problem = problemWith(outcomes, action);
       const ok = problem === null && gaps.length === 0;
       if (outcomes.length > 0) printTable(deps, { ok, outcomes }, { table: outcomesTable });

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { type Clock, sleep } from "../../world/clock.ts";
 import { apiPath } from "../common/api_path.ts";
 import type { HttpOptions, HttpRequest } from "../transport/http_transport.ts";
 
@@ -11,6 +12,8 @@ import type { HttpOptions, HttpRequest } from "../transport/http_transport.ts";
 const DECIDED_JOBS_MAX = 100;
 /** The default number of jobs per page. */
 const PAGE_JOBS = 1000;
+/** How long a listing waits for open transactions, and how often it looks, in milliseconds. */
+const TRANSACTION_WAIT = { totalMs: 5000, pauseMs: 50 } as const;
 
 /** `WalrusClient.http`, bound to its client. */
 export type Http = <T>(request: HttpRequest, body?: unknown, options?: HttpOptions) => Promise<T>;
@@ -31,6 +34,8 @@ interface QueueCall {
   readonly topic: string;
   readonly queue: string;
   readonly signal?: AbortSignal | undefined;
+  /** With it, a listing waits for the transactions that are open at its end. Default: no wait. */
+  readonly clock?: Clock | undefined;
 }
 
 interface Position {
@@ -102,13 +107,30 @@ export async function* jobPages(http: Http, query: JobQuery): AsyncGenerator<Job
   const endOffset = offset === undefined ? undefined : offset + 1;
   const range = { partition, offset, endOffset, since, until };
   const filters = { key: key === undefined ? key : keyText(key), state, search, header, field };
+  const { clock } = query;
   let after: string | undefined;
+  /** What was hidden when the listing first reached its end. */
+  let first: { ends: ReadonlyMap<number, number>; nowMs: number } | undefined;
   while (true) {
     const path = apiPath(pathOf(query), { ...range, ...filters, limit, after });
     const page = await http<JobPageJson>(`GET ${path}`, undefined, optionsOf(query));
-    yield page;
-    if (page.isEnd) return;
     after = page.after;
+    if (!page.isEnd) {
+      yield page;
+      continue;
+    }
+    // A busy topic always has an open transaction. Those that begin later don't count.
+    const ends: ReadonlyMap<number, number> = first?.ends ??
+      new Map(page.unscanned.map((each) => [each.partition, each.endOffset]));
+    first ??= { ends, nowMs: clock?.nowMs() ?? 0 };
+    const unscanned = page.unscanned.filter((each) =>
+      each.firstOffset < (ends.get(each.partition) ?? 0)
+    );
+    const isEnd = unscanned.length === 0 || clock === undefined ||
+      clock.nowMs() - first.nowMs >= TRANSACTION_WAIT.totalMs;
+    yield { ...page, isEnd, unscanned };
+    if (isEnd) return;
+    await sleep(clock, TRANSACTION_WAIT.pauseMs);
   }
 }
 
@@ -152,13 +174,13 @@ export async function decideByKey(
   http: Http,
   decision: Decision & { key: string | Uint8Array; partition?: number | undefined },
 ): Promise<{ outcomes: JobOutcome[]; gaps: string[] }> {
-  const { key, partition, queue, signal, topic } = decision;
+  const { clock, key, partition, queue, signal, topic } = decision;
   const jobs: Position[] = [];
   const gaps: string[] = [];
   let topicId: string | undefined;
   // List everything first. A job that runs now may produce its successor, with the same key.
   for await (
-    const page of jobPages(http, { topic, queue, key, partition, signal, state: ["all"] })
+    const page of jobPages(http, { topic, queue, clock, key, partition, signal, state: ["all"] })
   ) {
     jobs.push(...page.jobs.map(positionOf));
     gaps.push(...gapsOf(page));

@@ -284,8 +284,9 @@ export class Queue implements AsyncIterable<Job> {
   async *jobs(filter: JobFilter = {}): AsyncGenerator<ListedJob, void, undefined> {
     QUEUE.jobs.validate(arguments);
     const state = filter.state && [filter.state].flat();
+    const { clock, http } = this.#deps;
     const gaps: string[] = [];
-    for await (const page of jobPages(this.#deps.http, { ...filter, ...this.#name, state })) {
+    for await (const page of jobPages(http, { ...filter, ...this.#name, clock, state })) {
       for (const job of page.jobs) {
         const { attempts, dueTime, state, worker } = job;
         const dueMs = dueTime === null ? null : Date.parse(dueTime);
@@ -356,8 +357,8 @@ export class Queue implements AsyncIterable<Job> {
     jobs: JobChoice | JobPosition,
     action: "cancel" | "run",
   ): Promise<JobOutcome[] | boolean> {
-    const { http } = this.#deps;
-    const decision = { ...this.#name, action };
+    const { clock, http } = this.#deps;
+    const decision = { ...this.#name, action, clock };
     if ("length" in jobs) {
       const [topicId, otherId] = new Set(jobs.flatMap(({ topicId }) => topicId ?? []));
       if (otherId === undefined) return await decideJobs(http, { ...decision, jobs, topicId });
