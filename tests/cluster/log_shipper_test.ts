@@ -46,7 +46,7 @@ Deno.test({
         const shipped = (what: string) =>
           until(`all lines are stored ${what}`, async () => {
             const messages = await Array.fromAsync(client.tail("logs", { follow: false }));
-            const stored = new Set(messages.map((each) => each.text()));
+            const stored = new Set(messages.map((each) => each.text()!.replace(/\n$/, "")));
             const missing = written.filter((line) => !stored.has(line));
             assert.equal(
               missing.length,
