@@ -5,7 +5,7 @@
  * @module
  */
 
-import { RealClock } from "../../world/real/clock.ts";
+import { INTERNALS } from "../../client/internals.ts";
 import { type Command, Option } from "commander";
 import {
   decideByKey,
@@ -126,7 +126,10 @@ function listCommand(deps: ShellDeps): Command {
         const gaps: string[] = [];
         let queueExists = true;
         for await (
-          const page of jobPages(client.http.bind(client), { ...query, clock: new RealClock() })
+          const page of jobPages(client.http.bind(client), {
+            ...query,
+            clock: client[INTERNALS].senderDeps.clock,
+          })
         ) {
           jobs.push(...page.jobs);
           gaps.push(...gapsOf(page));
@@ -197,7 +200,12 @@ function decisionCommand(
             jobs: [{ partition: partition!, offset: offset! }],
           }),
         }
-        : await decideByKey(http, { ...decision, clock: new RealClock(), key, partition });
+        : await decideByKey(http, {
+          ...decision,
+          clock: client[INTERNALS].senderDeps.clock,
+          key,
+          partition,
+        });
       const problem = problemWith(outcomes, action);
       const ok = problem === null && gaps.length === 0;
       if (outcomes.length > 0) printTable(deps, { ok, outcomes }, { table: outcomesTable });
