@@ -50,7 +50,9 @@ function clusterWith(errors: Error[], fetch: Fetch = (_, offset) => fetched(offs
     clock,
     commit: (body, { key }) => {
       sent.push({ key, body });
-      return errors.length === 0 ? Promise.resolve() : Promise.reject(errors.shift());
+      return errors.length === 0
+        ? Promise.resolve({ appended: [] })
+        : Promise.reject(errors.shift());
     },
   };
   const put = () =>
