@@ -17,8 +17,11 @@ const advice =
 /** The codecs of earlier releases that served only an RPC that is gone. Nothing stores those. */
 const REMOVED_RPC_CODECS = /^RPC health\.probe |health_calls\.ts PROBE_FIELDS/;
 
-/** The last release serves this RPC, but only its predecessor has called it. */
-const UNCALLED_RPC = /queues\.countPurged\b/;
+/**
+ * The last release never calls `countPurged`. It calls `unfinished` only to list a sample of jobs,
+ * which fails with a clear error until the node is upgraded. The changelog has that step.
+ */
+const REMOVED_RPCS = /queues\.(countPurged|unfinished)\b/;
 
 const versions = frozenVersions();
 const last = versions.at(-1)!;
@@ -55,7 +58,7 @@ Deno.test("RPCs and stored JSON keep the ids, encodings and shapes of the last r
     return [
       ...differences("RPC", { frozen: frozen.methods, current: methods }),
       ...shapeChanges(frozen.shapes, jsonShapes(methods)),
-    ].filter((line) => !UNCALLED_RPC.test(line));
+    ].filter((line) => !REMOVED_RPCS.test(line));
   }));
 
 Deno.test("A new command, record kind or enum value needs a new metadata version", () =>
