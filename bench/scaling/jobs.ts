@@ -45,15 +45,17 @@ const DAY_MS = 86_400_000;
 const VALUE = "x".repeat(100);
 
 /** Starts a node with the topic. */
-function withNode(
+async function withNode<T>(
   script: string | undefined,
-  measure: (client: WalrusClient, pid: number) => Promise<void>,
-): Promise<void> {
-  return withCluster({}, async ({ clientPorts, nodes }) => {
+  measure: (client: WalrusClient, pid: number) => Promise<T>,
+): Promise<T> {
+  let result: T | undefined;
+  await withCluster({}, async ({ clientPorts, nodes }) => {
     await using client = await WalrusClient.connect(`127.0.0.1:${clientPorts[0]}`, LONG_TIMEOUT);
     await client.createTopic(QUEUE.topic, { partitions: PARTITIONS });
-    await measure(client, nodes[0]!.pid!);
+    result = await measure(client, nodes[0]!.pid!);
   }, { nodes: 1, ...script !== undefined && { script } });
+  return result!;
 }
 
 /** Appends delayed jobs, and lets the queue move them to its delay lists. */
@@ -149,12 +151,12 @@ async function measureIdle(name: string, pid: number): Promise<void> {
   print(`idle CPU time of ${name}: ${msPerSecond} ms/s`);
 }
 
-let smallMs = 0;
-await withNode(undefined, async (client, pid) => {
+const smallMs = await withNode(undefined, async (client, pid) => {
   await fill(client, JOBS);
   await measureIdle("this version", pid);
-  smallMs = await measureCancels(client, JOBS);
+  const cancelMs = await measureCancels(client, JOBS);
   await compareWorkers(client);
+  return cancelMs;
 });
 for (const version of positionals) {
   await withNode(`${await findSource(version)}/main.ts`, async (client, pid) => {

@@ -5,16 +5,15 @@
  * @module
  */
 
+import { JOB_STATES, type JobState } from "../../client/common/queue_types.ts";
 import { INTERNALS } from "../../client/internals.ts";
 import { type Command, Option } from "commander";
 import {
   decideByKey,
   decideJobs,
   gapsOf,
-  JOB_STATES,
   type JobOutcome,
   jobPages,
-  type JobState,
   type ListedJobJson,
 } from "../../client/calls/job_listing.ts";
 import { decodeJsonBytes } from "../../client/common/json_bytes.ts";

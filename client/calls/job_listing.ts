@@ -6,6 +6,7 @@
 
 import { type Clock, sleep } from "../../world/clock.ts";
 import { apiPath } from "../common/api_path.ts";
+import type { JobState } from "../common/queue_types.ts";
 import type { HttpOptions, HttpRequest } from "../transport/http_transport.ts";
 
 /** Maximum number of jobs per decision request. It is the node's limit. */
@@ -17,18 +18,6 @@ const TRANSACTION_WAIT = { totalMs: 5000, pauseMs: 50 } as const;
 
 /** `WalrusClient.http`, bound to its client. */
 export type Http = <T>(request: HttpRequest, body?: unknown, options?: HttpOptions) => Promise<T>;
-
-/** The states that a listing can select. The first three are pending. */
-export const JOB_STATES = [
-  "available",
-  "delayed",
-  "acquired",
-  "finished",
-  "cancelled",
-  "deadLettered",
-] as const;
-/** One of {@link JOB_STATES}. */
-export type JobState = typeof JOB_STATES[number];
 
 interface QueueCall {
   readonly topic: string;

@@ -4,9 +4,20 @@
  * @module
  */
 
-import type { JobState } from "../calls/job_listing.ts";
 import type { Bytes } from "./message_types.ts";
 import type { ReceivedMessage } from "./received_message.ts";
+
+/** The states that a listing can select. The first three are pending. */
+export const JOB_STATES = [
+  "available",
+  "delayed",
+  "acquired",
+  "finished",
+  "cancelled",
+  "deadLettered",
+] as const;
+/** One of {@link JOB_STATES}. */
+export type JobState = typeof JOB_STATES[number];
 
 /** Selects the jobs of `queue.jobs()`. All conditions must hold. */
 export interface JobFilter {

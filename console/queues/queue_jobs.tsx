@@ -6,7 +6,8 @@
 
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { gapsOf, JOB_STATES } from "../../client/calls/job_listing.ts";
+import { gapsOf } from "../../client/calls/job_listing.ts";
+import { JOB_STATES } from "../../client/common/queue_types.ts";
 import { identityOf } from "../../server/common/message_count.ts";
 import { apiPath, type JobPage, type ListedJob, type QueueDetails, usePolled } from "../api/mod.ts";
 import { pathOf } from "../dead_letters/mod.ts";

@@ -21,8 +21,8 @@ export const IfMatch = z.object({
 });
 
 /**
- * Returns the tags in a list such as `"a", W/"b"` (RFC 9110, 13.1). Quotes are optional. `"*"` keeps
- * them, because it is an ordinary tag.
+ * Returns the tags in a list such as `"a", W/"b"` (RFC 9110, 13.1). Quotes are optional.
+ * `"*"` keeps them, because it is an ordinary tag.
  */
 export function tagsIn(header: string): string[] {
   return header.split(",").map((tag) => tag.trim().replace(/^"(?!\*")(.*)"$/, "$1"));
