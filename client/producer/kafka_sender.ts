@@ -56,6 +56,8 @@ export class KafkaSender {
   /** By lane. */
   readonly #links: Map<string, Promise<Link>> = new Map();
   readonly #loggingIn: Set<KafkaConnection> = new Set();
+  /** Whether any address has ever responded with Kafka's protocol. */
+  #isProven = false;
   #disconnects = 0;
 
   constructor(nodes: NodeSelector, options: HttpTransportOptions) {
@@ -137,6 +139,7 @@ export class KafkaSender {
     const candidates = this.#nodes.candidates();
     const disconnects = this.#disconnects;
     const failures: string[] = [];
+    let hasProxy = false;
     for (const node of candidates) {
       const address = await this.#nodes.locate(node);
       const socket = await network.connect(address, { timeoutMs: connectTimeoutMs })
@@ -150,12 +153,17 @@ export class KafkaSender {
         if (disconnects !== this.#disconnects) connection.close();
         failure = await this.#logIn(connection, node);
         if (failure === null) return { connection, node };
+        hasProxy ||= connection.isHttp;
       }
       if (disconnects !== this.#disconnects) throw new UnavailableError("The client is closed.");
       failures.push(failure!);
       this.#nodes.onFailure(node);
     }
-    throw new RequestTimeoutError(`The batch was not sent: ${failures.join(" ")}`);
+    const text = `The batch was not sent: ${failures.join(" ")}`;
+    // Silence is no sign of a proxy, because a stalled node is silent too.
+    if (this.#isProven || !hasProxy) throw new RequestTimeoutError(text);
+    this.isAllowed = false;
+    throw new UnavailableError(text);
   }
 
   /** Returns the reason if the node is unavailable. @throws {ServerError} for a wrong login. */
@@ -175,6 +183,7 @@ export class KafkaSender {
     this.#loggingIn.delete(connection);
     const address = formatAddress(node.address);
     if (response === null) return `${address} did not respond. For an HTTP proxy, pass its URL.`;
+    this.#isProven = true;
     connection.options.timeoutMs = timeoutMs;
     const errorCode = response.int16();
     if (errorCode === ERROR_CODES.NONE) {

@@ -45,6 +45,8 @@ interface PendingRequest {
 /** Owns one connection and its requests in flight. It closes when it is idle. */
 export class KafkaConnection {
   readonly options: KafkaConnectionOptions;
+  /** Whether the peer has responded with HTTP, as a proxy does. The connection then closes. */
+  isHttp = false;
   readonly #connection: Connection;
   readonly #timeout: ProgressTimeout;
   /** Oldest first. */
@@ -143,6 +145,7 @@ export class KafkaConnection {
       if (this.#state !== "open") return;
       this.#timeout.start(CONNECTION_IDLE_MS);
     }
+    this.isHttp = String.fromCharCode(...frames.bytes.subarray(0, 4)) === "HTTP";
   }
 
   #recordProgress(): void {
