@@ -229,7 +229,7 @@ Deno.test("Every node serves the HTTP API for the whole cluster", async (t) => {
       };
       assert.deepEqual(
         [await post({ key: "k", timestamp: "2999-01-01T00:00:00Z" }), await post({})],
-        [400, 409],
+        [400, 400],
       );
       assert.deepEqual((await ask<MessagePage>(one, path)).json.messages, []);
     });
