@@ -45,7 +45,6 @@ export class ExpiringJobs {
   readonly #end: number;
   /** The delay lists in which no such message is left. */
   readonly #searched = new Set<StoredList>();
-  #isScanned = false;
 
   constructor(queue: ExpiringQueue, end: number) {
     this.#queue = queue;
@@ -76,15 +75,12 @@ export class ExpiringJobs {
       return false;
     }
     if (state.stored.next >= end) return true;
-    if (!this.#isScanned) {
-      this.#isScanned = await gaps.scan({ isForReport: true });
-      return false;
-    }
-    const { firstDelayed } = gaps.countsBefore(end, at);
-    if (firstDelayed === null) return true;
-    // A backlog keeps the queue from reading this message. The trim deletes that backlog anyway.
-    loseBefore(firstDelayed);
-    this.#isScanned = false;
+    const { firstDelayed, scannedEnd } = gaps.countsBefore(end, at);
+    if (firstDelayed === null && scannedEnd >= end) return true;
+    // A backlog stops the scan window. The trim deletes that backlog anyway.
+    loseBefore(firstDelayed ?? scannedEnd);
+    // Not awaited: a scan can take minutes, and the delayed messages that it passes need steps.
+    void gaps.scan({ isForReport: true, trimEnd: end });
     return false;
   }
 

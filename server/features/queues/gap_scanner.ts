@@ -9,8 +9,8 @@
  * the queue's stored state, and the window moves on. So a million delayed messages are scanned
  * once, and not again after a restart. Only a backlog of available messages stops the window.
  *
- * A scan runs when statistics are requested, and when an idle queue has unread messages. Unscanned
- * offsets count as available messages, and the report says how many those are.
+ * A scan runs when statistics are requested, before a trim, and when an idle queue has unread
+ * messages. Unscanned offsets count as available messages, and the report says how many those are.
  *
  * ⛔ Unreadable messages are never treated as a gap, or the queue would skip them without counting
  * them as lost (rule Q22 in docs/internals/queues.md).
@@ -79,7 +79,7 @@ export class ScanLimiter {
       if (this.#limit.balance(this.#clock.nowMs()) <= reserveBytes) return false;
       const bytes = Math.max(await read(), READ_COST_BYTES_MIN);
       const nowMs = this.#clock.nowMs();
-      // Reads of a queue's tail ignore the limit, so the debt is capped at one burst.
+      // Some reads ignore the limit, so the debt is capped at one burst.
       this.#limit.take(Math.min(bytes, this.#limit.balance(nowMs) + BURST_BYTES), nowMs);
       return true;
     });
@@ -225,10 +225,13 @@ export class GapScanner {
   /**
    * Scans the window and advances the queue past gaps and delayed messages. Returns whether it
    * completed. Never rejects.
+   *
+   * @param options The rate limit doesn't apply before `trimEnd`. A trim waits for these reads, so
+   * producers that are faster than the limit would fill the disk.
    */
-  scan({ isForReport }: { isForReport: boolean }): Promise<boolean> {
+  scan({ isForReport, trimEnd = 0 }: { isForReport: boolean; trimEnd?: number }): Promise<boolean> {
     const { name, deps: { scanJob } } = this.#partition;
-    return this.#scanning ??= this.#scan(isForReport).catch((error) => {
+    return this.#scanning ??= this.#scan(isForReport, trimEnd).catch((error) => {
       if (!isNotLeading(error)) scanJob.failed(error, name);
       return false;
     }).then((isComplete) => {
@@ -238,7 +241,7 @@ export class GapScanner {
     });
   }
 
-  async #scan(isForReport: boolean): Promise<boolean> {
+  async #scan(isForReport: boolean, trimEnd: number): Promise<boolean> {
     const partition = this.#partition;
     const { isUncommitted } = this.#queue.settings();
     const { end } = partition.readableRange({ isUncommitted });
@@ -250,9 +253,9 @@ export class GapScanner {
       }
       const first = this.#advance(isUncommitted);
       if (first >= end || this.#isWindowFull) break;
-      const isTail = end - first <= TAIL_OFFSETS_MAX;
+      const isUnlimited = first < trimEnd || end - first <= TAIL_OFFSETS_MAX;
       // Half of the burst is reserved for reports.
-      const reserveBytes = !isForReport ? BURST_BYTES / 2 : isTail ? -Infinity : 0;
+      const reserveBytes = !isForReport ? BURST_BYTES / 2 : isUnlimited ? -Infinity : 0;
       const span = { first, end };
       const read = () => this.#read(span, isUncommitted);
       if (!await partition.deps.scans.run(read, reserveBytes)) return false;

@@ -55,6 +55,15 @@ Deno.test("A delayed job behind a backlog is dead-lettered, and only the backlog
   finish();
 });
 
+Deno.test("A delayed job behind a backlog that exceeds the scan window is dead-lettered", async () => {
+  const { afterTrim, call, delay, finish, put } = await withQueue("large backlog", "");
+  await put(100, "k".repeat(50_000));
+  await delay(DAY_MS, 0);
+  await call((broker) => broker.changeSettings("t", { "retention.ms": "1000" }));
+  assert.deepEqual(await afterTrim(102), { deadLetters: 1, delayed: 0, lostTotal: 101 });
+  finish();
+});
+
 Deno.test("Retention proceeds if a queue can't write its dead letters", async () => {
   const { afterTrim, ask, delay, finish, report } = await withQueue("stuck", "retention.ms=8000");
   assert.equal(await ask("REGISTER dlq.t.q"), "OK");
