@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { partitionOfKey, TopicRecreatedError, WalrusClient } from "../client/mod.ts";
+import { until } from "./cluster/mod.ts";
 import { LONG_TIMEOUT } from "./helpers/client/mod.ts";
 import { startTestNode } from "./helpers/test_node.ts";
 
@@ -78,6 +79,22 @@ test("cancel() and runNow() report the outcome of each job with a key", async (c
   const message = await queue.readDeadLetter(letter);
   assert.deepEqual([message.keyText(), message.json()], ["order 18", REMINDER.value]);
   assert.deepEqual(await Array.fromAsync(queue.deadLetters({ key: "order 17" })), []);
+});
+
+test("A key selects no job whose key is another encoding of its text", async (client) => {
+  const queue = client.queue("t", "q", { follow: false });
+  const keys = ["1234", "825373492", "A", "0x41", "", "0x", Uint8Array.of(255), "0xff"];
+  for (const key of keys) await client.produce("t/0", { ...REMINDER, key });
+  for (const [offset, key] of keys.entries()) {
+    const outcomes = await queue.runNow({ key, partition: 0 });
+    assert.deepEqual(outcomes.map((each) => each.offset), [offset]);
+  }
+  await queue.each((job) => job.reject("no"));
+  await until("all are written", async () => (await queue.counts()).deadLetters === keys.length);
+  for (const [offset, key] of keys.entries()) {
+    const letters = await Array.fromAsync(queue.deadLetters({ key }));
+    assert.deepEqual(letters.map((each) => each.offset), [offset]);
+  }
 });
 
 test("A stored position can't cancel a job of a re-created topic", async (client) => {

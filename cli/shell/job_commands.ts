@@ -96,7 +96,7 @@ function selectingCommand(
   return shellCommand(deps, help).argument("<topic>").argument("<queue>")
     .argument("[partition]", "partition of the job's message", index)
     .argument("[offset]", "offset of the job's message", index)
-    .option("--key <key>", "the jobs with this key");
+    .option("--key <key>", "the jobs whose key is exactly this text");
 }
 
 function listCommand(deps: ShellDeps): Command {

@@ -6,6 +6,7 @@
 
 import { type Clock, sleep } from "../../world/clock.ts";
 import { apiPath } from "../common/api_path.ts";
+import { decodeJsonBytes, type JsonBytes } from "../common/json_bytes.ts";
 import type { JobState } from "../common/queue_types.ts";
 import type { HttpOptions, HttpRequest } from "../transport/http_transport.ts";
 
@@ -34,6 +35,7 @@ interface Position {
 
 /** Selects jobs. The filters are those of `GET /v1/topics/{topic}/queues/{queue}/jobs`. */
 export interface JobQuery extends QueueCall {
+  /** Only the jobs with exactly these bytes as their key. */
   readonly key?: string | Uint8Array | undefined;
   readonly partition?: number | undefined;
   /** Only the job at this offset. */
@@ -48,8 +50,6 @@ export interface JobQuery extends QueueCall {
   /** Maximum number of jobs per page. */
   readonly limit?: number | undefined;
 }
-
-type JsonBytes = string | { base64: string } | null;
 
 /** A listed job, as the node sends it. */
 export interface ListedJobJson extends Position {
@@ -102,7 +102,11 @@ export async function* jobPages(http: Http, query: JobQuery): AsyncGenerator<Job
   let first: { ends: ReadonlyMap<number, number>; nowMs: number } | undefined;
   while (true) {
     const path = apiPath(pathOf(query), { ...range, ...filters, limit, after });
-    const page = await http<JobPageJson>(`GET ${path}`, undefined, optionsOf(query));
+    const found = await http<JobPageJson>(`GET ${path}`, undefined, optionsOf(query));
+    const jobs = found.jobs.filter((job) =>
+      key === undefined || isKey(decodeJsonBytes(job.key), key)
+    );
+    const page = { ...found, jobs };
     after = page.after;
     if (!page.isEnd) {
       yield page;
@@ -182,6 +186,14 @@ export async function decideByKey(
 export function keyText(key: string | Uint8Array): string {
   if (typeof key === "string") return key === "" ? "0x" : key;
   return `0x${Array.from(key, (byte) => byte.toString(16).padStart(2, "0")).join("")}`;
+}
+
+/**
+ * Whether a message's key is exactly `wanted`. A node matches every encoding of {@link keyText}, so
+ * for "825373492" it also returns the key "1234", whose bytes are that 32-bit integer.
+ */
+export function isKey(key: Uint8Array | null, wanted: string | Uint8Array): boolean {
+  return key !== null && Buffer.from(wanted).equals(key);
 }
 
 function pathOf({ queue, topic }: QueueCall): string[] {

@@ -52,6 +52,7 @@ import {
   decideJobs,
   gapsOf,
   type Http,
+  isKey,
   type JobOutcome,
   jobPages,
   keyText,
@@ -415,14 +416,20 @@ export class Queue implements AsyncIterable<Job> {
     const { clock } = this.#deps;
     const endMs = clock.nowMs() + (options.waitMs ?? 0);
     while (clock.nowMs() < endMs && !await this.#hasDeadLetters()) await sleep(clock, RETRY_MS);
-    const key = options.key === undefined ? undefined : keyText(options.key);
+    const { key: wanted } = options;
+    const key = wanted === undefined ? undefined : keyText(wanted);
     let after: number | undefined;
     while (true) {
       const page: { topic: string; deadLetters: DeadLetter[]; next: number | null } = await this
         .#deps.http(
           `GET ${this.#requests.path(["dead-letters"], { after, key })}`,
         );
-      yield* page.deadLetters.map((letter) => ({ ...letter, deadLetterTopic: page.topic }));
+      for (const listed of page.deadLetters) {
+        const letter = { ...listed, deadLetterTopic: page.topic };
+        if (wanted === undefined || isKey((await this.readDeadLetter(letter)).key, wanted)) {
+          yield letter;
+        }
+      }
       if (page.next === null) return;
       after = page.next;
     }
