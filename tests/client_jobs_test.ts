@@ -125,3 +125,17 @@ test("cancel() by key finds its job while transactions keep opening", async (cli
     await Promise.all(writers);
   }
 });
+
+test("A seek forward is refused if it could replay a forgotten cancel", async (client) => {
+  const queue = client.queue("t", "q");
+  const positions = await client.produceMany("t/0", Array(600).fill(REMINDER));
+  await queue.create();
+  await until("the queue has read them", async () => (await queue.counts()).delayed === 600);
+  await queue.cancel(positions.slice(10));
+  for (const dryRun of [true, false]) {
+    const refusal = { code: "conflict", message: /from offset 88 on/ };
+    await assert.rejects(queue.seek(5, { partition: 0, dryRun }), refusal);
+  }
+  await queue.seek(88, { partition: 0 });
+  assert.deepEqual(await jobsOf(client), []);
+});

@@ -56,6 +56,7 @@ import {
   type ReadSpan,
   recordsWith,
 } from "./queue_reads.ts";
+import { mustKeepCancels } from "./queue_seek.ts";
 import { type QueueSettings, requireRetained } from "./queue_settings.ts";
 import {
   type Acknowledgement,
@@ -447,7 +448,9 @@ export class LeaderQueue {
       await this.#dropBefore(next, { endsLeases: true });
       return next;
     }
-    this.#state.reset(next, { keepsCancels: next >= start && next > first });
+    const { forgottenEnd } = this.#state;
+    const position = { partition: this.#partition.name, first, forgottenEnd, start };
+    this.#state.reset(next, { keepsCancels: mustKeepCancels(next, position) });
     this.#invalid.atMs = -Infinity;
     this.#wakeWorkers();
     await this.#partition.commit();
@@ -777,6 +780,7 @@ export class LeaderQueue {
         count: Math.max(0, next - state.start - pending) + state.cancelledBefore(end),
         end: Math.max(next, (state.ahead.at(-1)?.offset ?? -1) + 1),
       },
+      forgottenEnd: state.forgottenEnd,
       end,
       available: availableMin + unread.unscanned,
       availableMin,

@@ -224,6 +224,8 @@ export interface PartitionQueueReport extends QueueNumbers {
    * last one. A seek may replay them. A leader of 0.8.0 omits this.
    */
   readonly completed?: { readonly count: number; readonly end: number };
+  /** See `QueueState.forgottenEnd`. A leader of 0.8.0 omits this. */
+  readonly forgottenEnd?: number;
 }
 
 /** The values of the label `reason` in `walrus_queue_blocked`. Each has its own remedy. */

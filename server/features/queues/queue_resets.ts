@@ -87,10 +87,7 @@ export async function seekQueue(
   validateSeekTarget(to, targets.length);
   const changes = await mapConcurrently(
     targets,
-    async (target) => {
-      const change = await findSeekChange(routes, { topic, ...target });
-      return replays === false ? { ...change, replayed: 0 } : change;
-    },
+    (target) => findSeekChange(routes, { topic, replays, ...target }),
     PARTITION_LIMIT,
   );
   // Each leader checks this again. Here, a refusal leaves all partitions unchanged.

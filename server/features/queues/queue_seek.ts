@@ -8,6 +8,7 @@ import {
   InvalidSettingError,
   OffsetOutOfRangeError,
   type PartitionOffsets,
+  RejectedError,
   UnavailableError,
   UnknownTopicError,
 } from "../../common/mod.ts";
@@ -71,21 +72,46 @@ export function validateSeekTarget(to: SeekTarget, partitionCount: number): void
   );
 }
 
-/** Resolves the target for one partition. @throws {OffsetOutOfRangeError} */
+/**
+ * Returns whether a seek to `offset` is a seek forward, which keeps the cancels. `first` is the log
+ * start offset, and `start` is the queue's.
+ *
+ * @throws {RejectedError} if it is, but could replay a job whose cancel the queue has forgotten.
+ */
+export function mustKeepCancels(
+  offset: number,
+  position: { partition: string; first: number; start: number; forgottenEnd: number },
+): boolean {
+  const { first, forgottenEnd, partition, start } = position;
+  if (offset < start || offset <= first) return false;
+  if (offset >= forgottenEnd) return true;
+  throw new RejectedError(
+    `a seek to offset ${offset} of ${partition} could deliver cancelled jobs, because the queue ` +
+      `remembers only the cancels from offset ${forgottenEnd} on: seek there or later, or seek to ` +
+      "earliest to replay all jobs",
+  );
+}
+
+/** Resolves the target for one partition. @throws {OffsetOutOfRangeError | RejectedError} */
 export async function findSeekChange(
   routes: Routes,
-  { report, to, topic }: {
+  { replays = true, report, to, topic }: {
     topic: string;
+    /** See `ResetOptions`. */
+    replays?: boolean | undefined;
     report: PartitionQueueReport;
     to: Exclude<SeekTarget, PartitionOffsets>;
   },
 ): Promise<SeekChange> {
-  const { end, partition, start: from } = report;
+  const { end, forgottenEnd = 0, partition, start: from } = report;
   const name = partitionName(topic, partition);
   const first = logStartOffsetOf(await routes.mustFindPartition(name));
   // One old pending message holds `from` back, so a seek to a later offset may replay too.
   const { completed = { count: end - from, end } } = report;
   const changeTo = (offset: number): SeekChange => {
+    if (!replays) return { partition, from, to: offset, replayed: 0 };
+    // The leader checks this again. Here, a refusal leaves all partitions unchanged.
+    mustKeepCancels(offset, { partition: name, first, forgottenEnd, start: from });
     const replayed = Math.min(completed.end - offset, Math.max(0, from - offset) + completed.count);
     return { partition, from, to: offset, replayed: Math.max(0, replayed) };
   };

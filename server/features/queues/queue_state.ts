@@ -409,7 +409,7 @@ export class QueueState {
     // docs/internals/queues.md). The message isn't pending in memory. But it could still be
     // delivered if it is unread, delayed on disk, or dead-lettered and later redriven.
     // Q24: it may also have been cancelled, after a failover had lost the sender's lease.
-    if (this.#mayBeCancelled(offset)) return false;
+    if (this.isCancelled(offset) || offset < this.forgottenEnd) return false;
     const { lists, next } = this.stored;
     const maybeInList = lists.some(({ lowestOffset }) => lowestOffset <= offset);
     return offset < next && !maybeInList && !history.mayBeDeadLettered(offset);
@@ -479,10 +479,10 @@ export class QueueState {
     return decision?.offset === offset && decision.isCancelled;
   }
 
-  /** Also true for the offsets whose cancels the queue may have forgotten. */
-  #mayBeCancelled(offset: number): boolean {
-    const isFull = this.#decisionIndexOf(this.stored.next) >= CANCELS_MAX;
-    return this.isCancelled(offset) || (isFull && offset < this.stored.ahead[0]!.offset);
+  /** The queue may have forgotten cancels before this offset. See {@link CANCELS_MAX}. */
+  get forgottenEnd(): number {
+    const { ahead, next } = this.stored;
+    return this.#decisionIndexOf(next) >= CANCELS_MAX ? ahead[0]!.offset : 0;
   }
 
   /** Returns the index of the first decision at or after the offset. */
