@@ -35,14 +35,16 @@ test("produce() with an idempotency key stores a delayed job once", async (clien
 });
 
 test("produce() with an idempotency key keeps an array in one partition", async (client) => {
-  const messages = ["a", { key: "k", value: "b" }, "c"];
+  const messages = ["a", "b", "c"];
   for (const idempotencyKey of "abcdef") {
     const { offset, partition } = await client.produce("t", messages, { idempotencyKey });
     const fetched = await client.fetch(`t/${partition}`, offset);
     assert.deepEqual(fetched.messages.map((each) => each.text()), ["a", "b", "c"]);
   }
-  const spread = [..."abcdef"].map((key) => ({ key, value: "" }));
-  await assert.rejects(client.produce("t", spread, { idempotencyKey: "x" }), /produceMany/);
+  // After the topic has grown, a repeated call would choose another partition for these.
+  const mixed = ["a", { key: "k", value: "b" }];
+  await assert.rejects(client.produce("t", mixed, { idempotencyKey: "x" }), /the same key/);
+  await client.produce("t/1", mixed, { idempotencyKey: "x" });
 });
 
 test(

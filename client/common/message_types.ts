@@ -104,7 +104,8 @@ export interface ProduceOptions {
    * Stores the messages once, also if another process of this user repeats the call. The repeated
    * call must have the same messages, and returns the first call's position. A key lasts for at
    * least five minutes, and for up to a day (docs/reference/limits.md). The call is a request of
-   * its own, so it is not ordered with calls that you haven't awaited.
+   * its own, so it is not ordered with calls that you haven't awaited. The messages of an array
+   * need the same key or none, unless the call names a partition.
    */
   idempotencyKey?: string | undefined;
 }

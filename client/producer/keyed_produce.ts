@@ -6,9 +6,10 @@
  */
 
 import { apiPath } from "../common/api_path.ts";
+import { InvalidRequestError } from "../common/errors.ts";
 import { encodeJsonBytes } from "../common/json_bytes.ts";
 import { encodeInput, isNewMessage } from "../common/message.ts";
-import type { Bytes, MessageInput } from "../common/message_types.ts";
+import type { Bytes, MessageInput, NewRecord } from "../common/message_types.ts";
 import type { HttpOptions, HttpRequest } from "../transport/http_transport.ts";
 
 /**
@@ -34,6 +35,20 @@ export function messageJsonOf(
     ...delayMs !== undefined && { delayMs: Math.ceil(Math.max(0, delayMs)) },
     ...timestampMs !== null && { timestamp: new Date(timestampMs).toISOString() },
   };
+}
+
+/**
+ * Only the node can choose a partition and still find a first attempt from before the topic has
+ * grown. It keeps an array together only if the keys are equal.
+ *
+ * @throws {InvalidRequestError} if they differ.
+ */
+export function requireOneKey(records: readonly NewRecord[]): void {
+  const [first, ...others] = records.map(({ fields: [key] }) => key && Buffer.from(key));
+  if (others.every((key) => key === first || (first && key?.equals(first)))) return;
+  throw new InvalidRequestError(
+    "With an idempotencyKey, all messages need the same key: use transaction(), or name a partition.",
+  );
 }
 
 /** Returns the options of a request with this key. A header can't hold every character. */

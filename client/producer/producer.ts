@@ -20,7 +20,7 @@ import type {
   NewRecord,
   StoredPosition,
 } from "../common/message_types.ts";
-import { appendRequest, keyedOptions, messageJsonOf } from "./keyed_produce.ts";
+import { appendRequest, keyedOptions, messageJsonOf, requireOneKey } from "./keyed_produce.ts";
 import { PartitionProducer, type Waiter } from "./partition_producer.ts";
 import { retry, type RetryOptions } from "../transport/retry.ts";
 import { partitionOfKey } from "../../wire/key_partition.ts";
@@ -120,25 +120,16 @@ export class Producer {
     const { partition, topic } = parseTopicPartition(name);
     const records = this.#recordsOf(messages);
     this.#measure(name, records);
+    if (partition === null) requireOneKey(records);
     const options = { isRepeatable: true, nowMs: clock.wallMs() };
     const body = messages.map((message) => messageJsonOf(message, options));
     return await this.#whilePending({ topic, count: 1, routed: [] }, (init, resolve, reject) => {
-      const request = appendRequest(topic, partition ?? this.#sharedPartition(records, init));
+      const request = appendRequest(topic, partition);
       const send = () =>
         transport.send<MessagePosition[]>(request, { ...keyedOptions(idempotencyKey), body });
       retry(send, this.#deps)
         .then(([first]) => resolve({ ...first!, topicId: init.topicId }), reject);
     });
-  }
-
-  /**
-   * Returns the partition that keeps an array together, or `null` if the node does that. The node
-   * also finds a first attempt from before the topic has grown, which a named partition prevents.
-   */
-  #sharedPartition(records: readonly NewRecord[], init: ProducerInit): number | null {
-    const [first, ...others] = records.map(({ fields: [key] }) => key && Buffer.from(key));
-    const isUniform = others.every((key) => key === first || (first && key?.equals(first)));
-    return isUniform ? null : this.#choosePartition(records, 0, init);
   }
 
   /** See `WalrusClient.produceMany`. */
