@@ -94,7 +94,10 @@ export interface MessagePosition {
 
 /** Where a message was stored. Keep all three fields if you want to cancel it as a job later. */
 export interface StoredPosition extends MessagePosition {
-  /** It changes if the topic is deleted and created again, which reuses the offsets. */
+  /**
+   * It changes if the topic is deleted and created again, which reuses the offsets. If another
+   * client does that, this one reports the old id for up to five seconds. Cancel such a job by key.
+   */
   topicId: string;
 }
 
