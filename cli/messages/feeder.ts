@@ -72,12 +72,14 @@ export class Feeder {
   readonly #lines: LineReader;
   readonly #parse: ReturnType<typeof lineParserOf>;
   readonly #hasSchema: boolean;
+  readonly #stopped: AbortSignal;
   #start: Uint8Array = new Uint8Array(0);
 
   constructor(load: Load, options: FeederOptions) {
     const { earlier, flags } = options;
     this.#load = load;
     this.#options = options;
+    this.#stopped = AbortSignal.any([options.signal, load.failed]);
     this.#parse = lineParserOf(flags);
     this.#hasSchema = flags.keySchema !== undefined || flags.valueSchema !== undefined;
     const mayReject = flags.rejects !== undefined || earlier.rejects !== null;
@@ -89,9 +91,8 @@ export class Feeder {
   }
 
   /** Returns why it stopped before the end of the input, or `null`. */
-  async feed(onProgress: (bytes: number) => void, interrupted: Error): Promise<LoadFailure | null> {
+  async feed(onProgress: (bytes: number) => void): Promise<LoadFailure | null> {
     const { checksum, earlier, input, isSingle, ledger, signal } = this.#options;
-    const stops = [signal, this.#load.failed];
     const chunks = input.chunks[Symbol.asyncIterator]();
     const parts: Uint8Array[] = [];
     try {
@@ -99,9 +100,8 @@ export class Feeder {
       for (let readBytes = 0;; onProgress(readBytes)) {
         // The next input could take hours.
         const reading = chunks.next();
-        await untilAborted(stops, reading.catch(() => {}));
-        if (signal.aborted) throw interrupted;
-        this.#load.failed.throwIfAborted();
+        await untilAborted([this.#stopped], reading);
+        this.#stopped.throwIfAborted();
         const { done, value: chunk } = await reading;
         if (done) break;
         readBytes += chunk.length;
@@ -124,7 +124,7 @@ export class Feeder {
       }
       if (this.#lines.restBytes > 0 && this.#lines.number > 0 && input.sizeBytes === Infinity) {
         await pause(SIGNAL_DELAY_MS, signal);
-        if (signal.aborted) throw interrupted;
+        signal.throwIfAborted();
       }
       this.#lines.finish();
       await this.#addLines();
@@ -250,7 +250,7 @@ export class Feeder {
     const { checksum, ledger } = this.#options;
     for await (const [line, each] of this.#convert(lines, (line) => checksum.lineAt(line))) {
       ledger.takenLine = line - 1;
-      this.#load.failed.throwIfAborted();
+      this.#stopped.throwIfAborted();
       this.#take(line, each, checksum.lineAt(line));
     }
   }

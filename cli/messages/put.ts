@@ -25,7 +25,7 @@ import { printOk, type ShellDeps } from "../shell/parts.ts";
 import { delimiterOf, Feeder } from "./feeder.ts";
 import { ChangedInputError, InputChecksum, NO_CHECK } from "./input_checksum.ts";
 import { Ledger } from "./ledger.ts";
-import { Load } from "./load.ts";
+import { Load, LoadError } from "./load.ts";
 import { type Choice, chooseProgress, START_BYTES, startOf } from "./progress_choice.ts";
 import { currentBoot, decodeLines, mayLackBatches, type Progress } from "./progress_file.ts";
 import { type LoadFailure, Rejects } from "./rejects.ts";
@@ -71,13 +71,16 @@ const RESTART = "To load all lines, also those that are stored, pass --restart i
 /** Stores the input, and prints the result. @throws {FailureError | ClientError} */
 export async function put(client: WalrusClient, options: PutOptions): Promise<void> {
   const { signal } = options;
-  const canceled = new AbortController();
-  const interrupted = new FailureError("Interrupted");
+  const [stopped, canceled] = [new AbortController(), new AbortController()];
   let timer: ReturnType<typeof setTimeout> | undefined;
-  const onSignal = () => timer = setTimeout(() => canceled.abort(interrupted), DRAIN_MS);
+  const onSignal = () => {
+    stopped.abort(new LoadError("Interrupted"));
+    timer = setTimeout(() => canceled.abort(stopped.signal.reason), DRAIN_MS);
+  };
+  if (signal.aborted) onSignal();
   signal.addEventListener("abort", onSignal);
   try {
-    await run(client, { ...options, canceled: canceled.signal, interrupted });
+    await run(client, { ...options, canceled: canceled.signal, signal: stopped.signal });
   } finally {
     signal.removeEventListener("abort", onSignal);
     clearTimeout(timer);
@@ -86,7 +89,7 @@ export async function put(client: WalrusClient, options: PutOptions): Promise<vo
 
 async function run(
   client: WalrusClient,
-  options: PutOptions & { readonly canceled: AbortSignal; readonly interrupted: Error },
+  options: PutOptions & { readonly canceled: AbortSignal },
 ): Promise<void> {
   const { canceled, deps: { output, warn }, flags, inputName, isSingle } = options;
   const { partition, topic } = splitPartition(options.name)!;
@@ -155,7 +158,7 @@ async function run(
   const failure = await withProgress(
     { output, isSilent, totalBytes: input.sizeBytes },
     async (onProgress) => {
-      const stop = await feeder.feed(onProgress, options.interrupted);
+      const stop = await feeder.feed(onProgress);
       return ledger.isStarted ? await load.finish(stop) : stop;
     },
   );

@@ -3,8 +3,11 @@
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import type { Output } from "../../cli/common/mod.ts";
+import { put, type PutOptions } from "../../cli/messages/put.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { withCli } from "../helpers/cli_run.ts";
+import { fake } from "../helpers/fake.ts";
 import { startTestNode } from "../helpers/test_node.ts";
 import { testSeeds } from "../helpers/world/mod.ts";
 import { SeededRandom } from "../sim/world/mod.ts";
@@ -127,6 +130,25 @@ function fakeSchemas(rule: { refused: string }) {
   const http = () => Promise.resolve({ status: 200, text });
   return { openSchemas: () => Promise.resolve({ url: "", http, convert }) };
 }
+
+Deno.test("A signal rejects no line that waits for its schema", async () => {
+  const [stop, response] = [new AbortController(), Promise.withResolvers<void>()];
+  const schemas = await fakeSchemas({ refused: "none" }).openSchemas();
+  const convert: typeof schemas.convert = (request) => {
+    stop.abort();
+    return response.promise.then(() => schemas.convert(request));
+  };
+  await withCli(async ({ client, progress }) => {
+    await client.createTopic("t");
+    const flags = { progress, rejects: `${progress}.rejects`, valueSchema: "latest" };
+    const input = { chunks: ReadableStream.from([Buffer.from("1\n")]), sizeBytes: 2 };
+    const deps = fake<PutOptions["deps"]>({ output: fake<Output>({ isErrorTerminal: false }) });
+    const options = { deps, flags, input, inputName: "input", isSingle: false, name: "t" };
+    const loading = put(client, { ...options, signal: stop.signal });
+    await assert.rejects(loading.finally(response.resolve), /Stopped at line 1: Interrupted/);
+    assert.equal(textAt(flags.rejects), "");
+  }, { openSchemas: () => Promise.resolve({ ...schemas, convert }) });
+});
 
 for (const seed of testSeeds(8)) {
   const rule = { refused: "none" };
