@@ -187,7 +187,7 @@ export class ProgressFile implements Disposable {
   /** Replaces the content, atomically and durably. */
   replace(progress: Progress): void {
     const { endedPath, ownPath } = this.options;
-    const temporary = `${ownPath}.tmp`;
+    const temporary = `${ownPath}.walrus-tmp`;
     const file = Deno.openSync(temporary, {
       create: true,
       truncate: true,

@@ -134,6 +134,9 @@ Deno.test("Rejects are private, and listed once after a kill that precedes their
 Deno.test("put --progress overwrites neither the input nor a special file", () =>
   withCli(async ({ cli, client, progress }) => {
     await client.createTopic("t");
+    fs.writeFileSync(`${progress}.tmp`, "a\n");
+    assert.equal((await cli(`put t --file ${progress}.tmp --progress ${progress}`)).out, "OK 1\n");
+    fs.rmSync(progress);
     fs.symlinkSync("/dev/null", progress);
     for (const path of [`${dirname(progress)}/input`, progress]) {
       const { error } = await cli(`put t --restart --progress ${path}`, "a\n");

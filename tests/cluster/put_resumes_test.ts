@@ -195,7 +195,7 @@ for (const seed of testSeeds(8)) {
         await client.alterTopic("t", { settings });
         rule.refused = mayChangeSchema ? `${random.below(100)} ` : "none";
         const fullDisk = isCalm ? "none" : random.pick(["none", "none", "rejects", "progress"]);
-        if (fullDisk === "progress") fs.symlinkSync("/dev/full", `${progress}.tmp`);
+        if (fullDisk === "progress") fs.symlinkSync("/dev/full", `${progress}.walrus-tmp`);
         let atKill: string[] | null = null;
         const cut = {
           bytesLeft: isCalm ? Infinity : 300 + random.below(1_200_000),
@@ -207,7 +207,7 @@ for (const seed of testSeeds(8)) {
           input,
           { address: cutter.address, timeout: isCalm ? "60s" : "300ms" },
         );
-        fs.rmSync(`${progress}.tmp`, { force: true });
+        fs.rmSync(`${progress}.walrus-tmp`, { force: true });
         assert.doesNotMatch(error, /internal error/);
         if (atKill !== null && (code === 0 || random.chance(0.7))) {
           fs.writeFileSync(progress, atKill[0]);
