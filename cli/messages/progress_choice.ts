@@ -89,8 +89,8 @@ export async function chooseProgress(options: ChoiceOptions): Promise<Choice> {
   let file: ProgressFile | null = null;
   try {
     if (folder === null && !isNamed) throw new Error("the user has no home directory");
-    const endedPath = isNamed ? ownPath : `${folder}/ended.jsonl`;
-    file = ProgressFile.maybeLock(path, { endedPath, isDurable: isNamed, ownPath });
+    const paths = isNamed ? {} : { endedPath: `${folder}/ended.jsonl`, ownPath };
+    file = ProgressFile.maybeLock(path, { ...paths, isDurable: isNamed });
     if (file === null) throw runningError(topic);
     const earlier = flags.restart ? null : readProgress(path);
     if (earlier === null && mustContinue) throw noLoadError(topic);

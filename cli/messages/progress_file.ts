@@ -148,9 +148,9 @@ export function readProgress(path: string): Progress | null {
 /** Options of a {@link ProgressFile}. */
 export interface ProgressFileOptions {
   readonly isDurable: boolean;
-  /** Its path while its load is unfinished, and afterwards. */
-  readonly ownPath: string;
-  readonly endedPath: string;
+  /** Its path while its load is unfinished, and afterwards. Default: it stays where it is. */
+  readonly ownPath?: string;
+  readonly endedPath?: string;
 }
 
 /** Owns one progress file and its lock. Its methods throw the file system's errors. */
@@ -162,7 +162,7 @@ export class ProgressFile implements Disposable {
   #roomBytes = 0;
 
   private constructor(path: string, file: Deno.FsFile, options: ProgressFileOptions) {
-    this.path = path;
+    this.path = Deno.realPathSync(path); // A link may lead to the only disk that lasts.
     this.#file = file;
     this.options = options;
   }
@@ -186,7 +186,7 @@ export class ProgressFile implements Disposable {
 
   /** Replaces the content, atomically and durably. */
   replace(progress: Progress): void {
-    const { endedPath, ownPath } = this.options;
+    const { endedPath = this.path, ownPath = this.path } = this.options;
     const temporary = `${ownPath}.walrus-tmp`;
     const file = Deno.openSync(temporary, {
       create: true,

@@ -82,6 +82,7 @@ Deno.test("put --rejects saves the lines that it or the node can't store, and go
 Deno.test("put --progress starts, continues, does nothing, or refuses", () =>
   withCli(async ({ cli, client, progress }) => {
     await client.createTopic("t");
+    fs.symlinkSync(`${progress}.target`, progress);
     const runs: [input: string, expected: RegExp, flags?: string][] = [
       ["a\n", /Nothing was stored. Can't write/, " --progress /dev/null/progress"],
       ["a\nb", /^OK 2/],
@@ -97,7 +98,7 @@ Deno.test("put --progress starts, continues, does nothing, or refuses", () =>
     }
     const texts = (await stored(client, "t")).map(({ text }) => text);
     assert.deepEqual(texts, ["a", "b", "bc", "d", "e"]);
-    fs.writeFileSync(progress, new Uint8Array(100));
+    fs.writeFileSync(`${progress}.target`, new Uint8Array(100));
     assert.match((await cli("put t", "a\n")).error, /is damaged.*--restart/s);
   }));
 
