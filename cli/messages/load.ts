@@ -178,13 +178,14 @@ export class Load {
    * @throws {LoadError} if the topic was deleted. To say "stored" would then be wrong.
    */
   async finish(stop: LoadFailure | null): Promise<LoadFailure | null> {
-    const { deps, ledger, topic } = this.#options;
+    const { deps, ledger, partition, topic } = this.#options;
     await this.drain();
     const failures = this.partitions.flatMap((each) => each?.failure ?? []);
     if (stop !== null && stop.error !== this.failed.reason) failures.push(stop);
     const isUnknown = ({ name }: Error) => name === "UnknownTopicError";
+    const hasExisted = (partition ?? 0) < this.#init.partitionCount;
     // The lines are stored, even if no node responds any more.
-    const isGone = failures.some(({ error }) => isUnknown(error)) ||
+    const isGone = (hasExisted && failures.some(({ error }) => isUnknown(error))) ||
       (ledger.takenLine > 1 && await initProducer(topic, { ...deps, timeoutMs: 0 })
         .then(({ topicId }) => topicId !== this.#init.topicId, isUnknown));
     if (isGone) throw this.#recreatedError();

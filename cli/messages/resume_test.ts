@@ -26,6 +26,7 @@ async function stored(client: WalrusClient, topic: string): Promise<Row[]> {
 Deno.test("An unfinished load refuses other input and a re-created topic", () =>
   withCli(async ({ cli, client, progress }) => {
     await client.createTopic("t", { partitions: 2 });
+    assert.match((await cli("put t/2", "a\nb\n")).error, /Stopped at line 1.*Nothing was stored/s);
     const rows = Array.from({ length: 9 }, (_, at) => ({ key: `k${at % 4}`, text: `${at}` }));
     const broken = linesOf(rows.with(1, Object.assign({}, rows[1], FAR_FUTURE)));
     assert.match((await cli("put t --json --resume", broken)).error, /No load into t is recorded/);
