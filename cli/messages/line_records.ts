@@ -69,8 +69,8 @@ function ownFieldsParserOf(flags: PutFlags): LineParser {
   return (line) => {
     const at = indexOfBytes(line, keySeparator);
     if (at >= 0) return messageOf(line.subarray(0, at), line.subarray(at + keySeparator.length));
-    if (key !== undefined) return messageOf(null, line);
     if (line.length === 0) return null;
+    if (key !== undefined) return messageOf(null, line);
     const separator = JSON.stringify(`${Buffer.from(keySeparator)}`);
     throw new FailureError(`the key separator ${separator} is missing. --key sets a default`);
   };

@@ -157,3 +157,10 @@ Deno.test("put --json refuses a repeated field, and tail fails if it can't test 
     const { code, error } = await cli("tail t --field id=7 --count-only");
     assert.deepEqual([code, error], [1, "1 messages are too large for --field.\n"]);
   }));
+
+Deno.test("With a key separator, a blank line doesn't delete the default key", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t");
+    await cli("put t -K : --key k --tombstone", "a\n\n");
+    assert.deepEqual(await pairs(client, "t"), [["k", "a"]]);
+  }));
