@@ -82,7 +82,8 @@ export class Feeder {
     this.#stopped = AbortSignal.any([options.signal, load.failed]);
     this.#parse = lineParserOf(flags);
     this.#hasSchema = flags.keySchema !== undefined || flags.valueSchema !== undefined;
-    const mayReject = flags.rejects !== undefined || earlier.rejects !== null;
+    const mayReject = flags.rejects !== undefined || earlier.rejects !== null ||
+      earlier.rejectedCount > 0;
     this.#lines = new LineReader({
       delimiter: delimiterOf(flags),
       lengthBytesMax: flags.json || mayReject ? LONG_LINE_BYTES_MAX : MAX_FRAME_BYTES_DEFAULT,

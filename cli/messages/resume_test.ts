@@ -206,3 +206,11 @@ Deno.test("An export is in partition order, and an import asks before it splits 
     }
     assert.match((await cli("put t --json --restart --keep-partitions", out)).out, /"count":3000/);
   }));
+
+Deno.test("A load passes a rejected long line in each later run, also without --rejects", () =>
+  withCli(async ({ cli, client, progress }) => {
+    await client.createTopic("t");
+    for (const flags of [` --rejects ${progress}.rejects`, "", ""]) {
+      assert.equal((await cli(`put t${flags}`, `${"x".repeat(17e6)}\na\n`)).code, 0);
+    }
+  }));
