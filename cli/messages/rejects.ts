@@ -2,8 +2,8 @@
  * The file of `put --rejects`. For each line of the input that can't be stored, it has a JSON
  * object with `run`, `line`, `reason`, and `text` or `base64`.
  *
- * `run` identifies the process, because several loads may share the file. A kill can come between
- * a write to this file and its record in the progress. The next run then finds those entries.
+ * `run` identifies the process, because several loads may share the file. Each write locks it. A
+ * kill can come between a write and its record in the progress. The next run finds those entries.
  *
  * @module
  */
@@ -16,6 +16,9 @@ import { openFile } from "../common/input_file.ts";
 import { FailureError, systemReason, UsageError, writeAll } from "../common/mod.ts";
 import { isSameFile } from "./progress_choice.ts";
 import type { Progress } from "./progress_file.ts";
+
+const ENTRY_START = '{"run":"';
+const SEARCHED_BYTES = 4096;
 
 /** A line that is not known to be stored, and why. */
 export interface LoadFailure {
@@ -60,7 +63,14 @@ export class Rejects implements Disposable {
   /** Writes and syncs all entries, or none. Returns their lines. Throws the file's errors. */
   flush(): number[] {
     const entries = this.#entries.splice(0).sort((a, b) => a.line - b.line);
-    const { isFile, size } = this.#file.statSync();
+    const { isFile } = this.#file.statSync();
+    using lock = new DisposableStack();
+    if (isFile) {
+      this.#file.lockSync(true);
+      lock.defer(() => this.#file.unlockSync());
+      this.#maybeDropCutEntry();
+    }
+    const { size } = this.#file.statSync();
     try {
       writeAll(this.#file, Buffer.concat(entries.map(({ text }) => Buffer.from(text))));
       if (isFile) this.#file.syncDataSync();
@@ -75,12 +85,30 @@ export class Rejects implements Disposable {
     return entries.map(({ line }) => line);
   }
 
+  /** A kill may have cut off the last entry, also of another load. Its line is pending. */
+  #maybeDropCutEntry(): void {
+    using file = Deno.openSync(this.path);
+    const read = (start: number, end: number) => {
+      const bytes = Buffer.alloc(end - start);
+      file.seekSync(start, Deno.SeekMode.Start);
+      return bytes.subarray(0, file.readSync(bytes) ?? 0);
+    };
+    let end = file.statSync().size;
+    for (let found = -1; found < 0 && end > 0;) {
+      const start = Math.max(0, end - SEARCHED_BYTES);
+      found = read(start, end).lastIndexOf("\n");
+      end = start + found + 1;
+    }
+    const rest = `${read(end, end + ENTRY_START.length)}`;
+    if (rest !== "" && ENTRY_START.startsWith(rest)) this.#file.truncateSync(end);
+  }
+
   [Symbol.dispose](): void {
     this.#file.close();
   }
 }
 
-/** Returns the lines that a run has listed. It removes a last entry that a kill has cut off. */
+/** Returns the lines that a run has listed. */
 export async function listedBy({ path, run }: NonNullable<Progress["rejects"]>): Promise<number[]> {
   const stat = fs.statSync(path, { throwIfNoEntry: false });
   if (!stat?.isFile()) return [];
@@ -89,10 +117,9 @@ export async function listedBy({ path, run }: NonNullable<Progress["rejects"]>):
   let atBytes = 0;
   for await (const entry of readLines((await openFile(path)).chunks)) {
     const line = head.exec(`${Buffer.from(entry.subarray(0, 64))}`)?.[1];
-    const isCut = atBytes + entry.length === stat.size;
-    if (line !== undefined && isCut) fs.truncateSync(path, atBytes);
-    else if (line !== undefined) lines.push(Number(line));
     atBytes += entry.length + 1;
+    // An entry without its line feed was cut off.
+    if (line !== undefined && atBytes <= stat.size) lines.push(Number(line));
   }
   return lines.sort((a, b) => a - b);
 }

@@ -128,9 +128,10 @@ Deno.test("Rejects are private, and listed once after a kill that precedes their
     const killed = { ...readProgress(progress), version: 2, line: 0, isEnded: false };
     fs.writeFileSync(progress, `${JSON.stringify({ ...killed, rejectedCount: 0 })}\n`);
     fs.writeFileSync(rejects, whole.slice(0, -5));
+    await cli(`put t -K : --rejects ${rejects} --progress ${progress}.other`, "other\n");
     assert.match((await put()).error, /2 lines rejected/);
     const entries = fs.readFileSync(rejects, "utf8").trim().split("\n");
-    assert.deepEqual(entries.map((each) => JSON.parse(each).text), ["a", "b"]);
+    assert.deepEqual(entries.map((each) => JSON.parse(each).text), ["a", "other", "b"]);
   }));
 
 Deno.test("put --progress overwrites neither the input nor a special file", () =>
