@@ -314,7 +314,7 @@ export class Feeder {
 
 /** Whether only the line itself is at fault, so that other lines may still be stored. */
 function isLineFault(error: Error): boolean {
-  if (error instanceof LoadError || error instanceof ChangedInputError) return false;
+  if (error instanceof LoadError) return false;
   return error instanceof FailureError || error.name === "InvalidRequestError" ||
     rejectsRecord(error);
 }

@@ -21,7 +21,7 @@ import { MAX_FRAME_BYTES_DEFAULT, partitionOfKey } from "../../wire/mod.ts";
 import { recordBytesMax } from "../../wire/record_writer.ts";
 import { counted } from "../../world/units.ts";
 import { FailureError } from "../common/mod.ts";
-import { ChangedInputError, type InputChecksum } from "./input_checksum.ts";
+import type { InputChecksum } from "./input_checksum.ts";
 import type { LineMessage } from "./json_lines.ts";
 import type { Ledger } from "./ledger.ts";
 import { PartitionLoad } from "./partition_load.ts";
@@ -126,14 +126,20 @@ export class Load {
     if ((fields[1]?.length ?? 0) > MAX_FRAME_BYTES_DEFAULT) {
       throw new FailureError(`the message exceeds the limit of ${MAX_FRAME_BYTES_DEFAULT} bytes`);
     }
+    if (line === this.#exemptLine && fields[0] !== null) this.#requireOrder(line, message);
     const target = this.partitions[partition] ?? this.#open(partition, { isAbsent: false });
-    if (line === this.#exemptLine && fields[0] !== null && target.doneLine > line) {
-      throw new ChangedInputError(
-        `The corrected line ${line} could be stored after later lines of its key. ` +
-          "Make it blank, and send it separately if you still want it.",
-      );
-    }
     this.#send(target, { line, record });
+  }
+
+  /** A corrected line may have another key, whose partition was ahead in the earlier run. */
+  #requireOrder(line: number, message: LineMessage): void {
+    const { fields: { partitionCount }, partitions } = this.#options.ledger;
+    const partition = this.#partitionOf(line, message, partitionCount);
+    if (((this.partitions[partition] ?? partitions.get(partition))?.doneLine ?? 0) <= line) return;
+    throw new LoadError(
+      "the corrected line could be stored after later lines of its key. " +
+        "Make it blank, and send it separately if you still want it",
+    );
   }
 
   /** Sends the unconfirmed batches of an earlier run again. Only the node may reject them. */
@@ -190,6 +196,9 @@ export class Load {
         .then(({ topicId }) => topicId !== this.#init.topicId, isUnknown));
     if (isGone) throw this.#recreatedError();
     const failure = failures.sort((a, b) => a.line - b.line)[0] ?? null;
+    if (failure?.line !== this.#exemptLine) {
+      ledger.fields.partitionCount = this.#init.partitionCount;
+    }
     ledger.stop(failure);
     const { aborted, reason } = ledger.broken.signal;
     return aborted ? { line: ledger.fields.line + 1, error: reason } : failure;
@@ -214,10 +223,9 @@ export class Load {
     target.add(line, record, lengthBytes);
   }
 
-  #partitionOf(line: number, message: LineMessage): number {
+  #partitionOf(line: number, message: LineMessage, count = this.#init.partitionCount): number {
     const { partition: named, topic } = this.#options;
     const { fields: [key], partition: own } = message;
-    const count = this.#init.partitionCount;
     if (own === undefined) {
       if (named !== null || count === 1) return named ?? 0;
       return key
@@ -225,7 +233,7 @@ export class Load {
         : Math.floor(this.#seed + line / STICKY_LINES) % count;
     }
     if (named === null && !this.#options.keepsPartitions) this.#requireSamePlace(message);
-    if ((named === null || own === named) && own < count) return own;
+    if ((named === null || own === named) && own < this.#init.partitionCount) return own;
     const conflict = named === null
       ? `${topic} has no such partition. Add partitions, or pass`
       : `the target is ${topic}/${named}. Pass`;

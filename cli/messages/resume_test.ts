@@ -215,3 +215,16 @@ Deno.test("A load passes a rejected long line in each later run, also without --
       assert.equal((await cli(`put t${flags}`, `${"x".repeat(17e6)}\na\n`)).code, 0);
     }
   }));
+
+Deno.test("A corrected line doesn't follow later lines of its key after the topic has grown", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t", { partitions: 2 });
+    const rows = Array.from({ length: 9 }, (_, at) => ({ key: `k${at}`, text: `${at}` }));
+    await cli("put t --json", linesOf([{ ...rows[0]!, ...FAR_FUTURE }, ...rows.slice(1)]));
+    await client.alterTopic("t", { partitions: 11 });
+    for (const { key } of await stored(client, "t")) {
+      const { error } = await cli("put t --json", linesOf(rows.with(0, { key: key!, text: "0" })));
+      assert.match(error, /after later lines of its key/);
+    }
+    assert.match((await cli("put t --json", linesOf(rows))).out, /"ok":true/);
+  }));
