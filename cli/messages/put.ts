@@ -280,6 +280,11 @@ function explain(
   const steps = facts.length > 0
     ? [facts.join(" "), advice]
     : ["Nothing was stored.", ...ledger.fields.check.lastLine > 0 ? [advice] : []];
+  // The node validates a batch before it recognizes a repetition, so it may never tell.
+  const code = error instanceof OutcomeUnknownError && "code" in error ? error.code : null;
+  if (code === "invalidRecord" || code === "tooLarge") {
+    steps.push("If it stops here again, add --resend, which may store some lines twice.");
+  }
   const cause = unknownCount > 0 ? new OutcomeUnknownError(reason) : error;
   return new FailureWithStepsError(text, steps, { cause });
 }

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import { crc32 } from "node:zlib";
-import { readProgress } from "./progress_file.ts";
+import { encodeLines, readProgress } from "./progress_file.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { withCli } from "../../tests/helpers/cli_run.ts";
 
@@ -227,4 +227,24 @@ Deno.test("A corrected line doesn't follow later lines of its key after the topi
       assert.match(error, /after later lines of its key/);
     }
     assert.match((await cli("put t --json", linesOf(rows))).out, /"ok":true/);
+  }));
+
+Deno.test("put names --resend if the node rejects a line that it may have stored", () =>
+  withCli(async ({ cli, client, progress }) => {
+    await client.createTopic("t");
+    const input = linesOf([{ text: "a" }, { text: "b", ...FAR_FUTURE }]);
+    await cli("put t --json", input);
+    const stopped = readProgress(progress)!;
+    const batch = { producerId: "1", producerEpoch: 0, baseSequence: 0, counts: [1] };
+    const unconfirmed = { ...batch, lines: encodeLines([2]), sinceMs: Date.now() };
+    const check = { lastLine: 2, checksum: crc32(input.trim()), exempt: null };
+    // The log starts after this offset, as it does after retention.
+    const partitions = [{ ...stopped.partitions[0], endOffset: -1, unconfirmed }];
+    fs.writeFileSync(
+      progress,
+      `${JSON.stringify({ ...stopped, version: 2, check, partitions })}\n`,
+    );
+    const put = `put t --json --rejects ${progress}.rejects`;
+    assert.match((await cli(put, input)).error, /Stopped at line 2.*add --resend/s);
+    assert.match((await cli(`${put} --resend`, input)).out, /"rejected":1/);
   }));
