@@ -180,6 +180,7 @@ export class SocketConnection implements Connection {
   #unreadBytes = 0;
   #failure: Error | null = null;
   #isEnded = false;
+  #closeTimer: ReturnType<typeof setTimeout> | undefined;
   #wakeReader: (() => void) | null = null;
 
   /**
@@ -279,9 +280,9 @@ export class SocketConnection implements Connection {
   close(): void {
     this.#isEnded = true;
     this.#wake();
-    if (this.#socket.destroyed) return;
-    const timer = setTimeout(() => this.#socket.destroy(), CLOSE_TIMEOUT_MS);
-    this.#socket.once("close", () => clearTimeout(timer));
+    if (this.#socket.destroyed || this.#closeTimer !== undefined) return;
+    this.#closeTimer = setTimeout(() => this.#socket.destroy(), CLOSE_TIMEOUT_MS);
+    this.#socket.once("close", () => clearTimeout(this.#closeTimer));
     this.#socket.destroySoon();
   }
 
