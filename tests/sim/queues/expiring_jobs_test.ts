@@ -56,11 +56,14 @@ Deno.test("A delayed job behind a backlog is dead-lettered, and only the backlog
 });
 
 Deno.test("A delayed job behind a backlog that exceeds the scan window is dead-lettered", async () => {
-  const { afterTrim, call, delay, finish, put } = await withQueue("large backlog", "");
-  await put(100, "k".repeat(50_000));
-  await delay(DAY_MS, 0);
+  const { afterTrim, call, delay, finish, put, wait } = await withQueue("large backlog", "");
+  // With a backlog on both sides, the job is not in the open segment, which a later trim deletes.
+  await put(120, "k".repeat(50_000));
+  await delay(DAY_MS);
+  await put(20, "k".repeat(50_000));
+  await wait(2000);
   await call((broker) => broker.changeSettings("t", { "retention.ms": "1000" }));
-  assert.deepEqual(await afterTrim(102), { deadLetters: 1, delayed: 0, lostTotal: 101 });
+  assert.deepEqual(await afterTrim(141), { deadLetters: 1, delayed: 0, lostTotal: 140 });
   finish();
 });
 
