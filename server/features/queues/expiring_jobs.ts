@@ -5,8 +5,8 @@
  *
  * The leader calls this module before each retention trim, with the offset at which the trim ends.
  * So nothing is predicted: the rule holds for every retention limit, and a message stays in its
- * queue if the limit is raised in time. The trim waits, but only for a bounded time. Otherwise a
- * queue that can't write dead letters would fill the disk.
+ * queue if the limit is raised in time. The trim waits for as long as the work advances, which is
+ * finite. It doesn't wait for a queue that can't write dead letters, because the disk would fill.
  *
  * @module
  */
@@ -18,9 +18,8 @@ import type { GapScanner } from "./gap_scanner.ts";
 import type { QueueState } from "./queue_state.ts";
 import type { CurrentTime, QueuePolicy, StoredList } from "./queue_types.ts";
 
-/** Maximum time that a trim waits without progress, and in total, in milliseconds. */
+/** Maximum time that a trim waits without progress, in milliseconds. */
 const STALL_MS_MAX = 30_000;
-const WAIT_MS_MAX = 600_000;
 /** Pause after a step that made no progress, in milliseconds. */
 const POLL_MS = 20;
 const CAUSE = "the topic's retention deletes the message before it is due";
@@ -54,7 +53,7 @@ export class ExpiringJobs {
   /** Changes whenever the work advances. */
   get progress(): string {
     const { runs, next } = this.#queue.state.stored;
-    const archiving = runs.find(({ cause }) => cause !== null)?.first;
+    const archiving = runs.find(({ cause, first }) => cause !== null && first < this.#end)?.first;
     return `${Math.min(next, this.#end)} ${archiving} ${this.#searched.size}`;
   }
 
@@ -99,7 +98,6 @@ export async function deadLetterExpiring(
   open: () => Promise<ExpiringJobs>,
   { clock, isClosed }: { clock: Clock; isClosed: () => boolean },
 ): Promise<void> {
-  const deadlineMs = clock.nowMs() + WAIT_MS_MAX;
   let jobs: ExpiringJobs | undefined;
   const step = async () => await (jobs ??= await open()).step();
   for (let untilMs = clock.nowMs() + STALL_MS_MAX; clock.nowMs() < untilMs && !isClosed();) {
@@ -107,6 +105,6 @@ export async function deadLetterExpiring(
     const stepping = step().catch(() => false);
     if (!await withLimit(clock, untilMs - clock.nowMs(), stepping) || await stepping) return;
     if (jobs?.progress === before) await sleep(clock, POLL_MS);
-    if (jobs?.progress !== before) untilMs = Math.min(clock.nowMs() + STALL_MS_MAX, deadlineMs);
+    if (jobs?.progress !== before) untilMs = clock.nowMs() + STALL_MS_MAX;
   }
 }
