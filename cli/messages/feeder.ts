@@ -74,6 +74,8 @@ export class Feeder {
   readonly #hasSchema: boolean;
   readonly #stopped: AbortSignal;
   #start: Uint8Array = new Uint8Array(0);
+  /** The first line that is not known to be blank. */
+  #firstLine = 1;
 
   constructor(load: Load, options: FeederOptions) {
     const { earlier, flags } = options;
@@ -289,6 +291,7 @@ export class Feeder {
     try {
       if (converted instanceof Error) throw converted;
       if (converted !== null) this.#load.add(line, converted);
+      else if (line === this.#firstLine) this.#firstLine++;
     } catch (error) {
       this.#reject({ line, error: error as Error }, bytes);
     }
@@ -301,7 +304,7 @@ export class Feeder {
     const excerpt = bytes.subarray(0, EXCERPT_BYTES);
     const isJson = flags.json || flags.keyField || flags.timestampField || flags.valueSchema;
     // Its last element would be the only line without a comma, and would be stored.
-    if (line === 1 && isJson && DOCUMENT_START.test(`${Buffer.from(excerpt)}`)) {
+    if (line === this.#firstLine && isJson && DOCUMENT_START.test(`${Buffer.from(excerpt)}`)) {
       throw new LoadError(
         "each line must be one JSON value, but the input looks like one document: " +
           "convert an array with jq -c '.[]', and an object with jq -c",

@@ -130,7 +130,7 @@ Deno.test("put refuses input that it can't store exactly, and stores nothing", (
       ["put t", Buffer.from("\ufeffa\nb\n", "utf16le"), /UTF-16/],
       ["put t", new Uint8Array(17 << 20).fill(97), /line 1: The line exceeds the limit/],
       ["put t", "a\rb\r", /has CR, but no LF/],
-      ["put t --key-field id --rejects /dev/null", '[\n{"id":1}\n]\n', /like one document/],
+      ["put t --key-field id --rejects /dev/null", '\n[\n{"id":1}\n]\n', /like one document/],
       ["put t -f other", "a", /Expected one file/],
       ["put t -K :", "a", /key separator ":" is missing/],
       ["put t --key-field id", '{"id":{}}', /"id" has the value \{\}/],
