@@ -182,8 +182,9 @@ export class Ledger {
     }
     this.#state = "stopped";
     Object.assign(this.fields, { boot: null, isEnded });
-    // The progress of a load that has sent nothing would match any input.
-    if (this.fields.check.lastLine > 0 || isEnded) this.#write({ isWhole: true });
+    // A load without any outcome starts again, also with other input.
+    const count = this.fields.storedCount + this.fields.rejectedCount + sent.size;
+    if (count > 0 || isEnded) this.#write({ isWhole: true });
     else if (file !== null) this.#guard(file.path, () => Deno.removeSync(file.path));
   }
 

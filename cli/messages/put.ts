@@ -279,7 +279,7 @@ function explain(
   ].filter((fact) => fact !== false);
   const steps = facts.length > 0
     ? [facts.join(" "), advice]
-    : ["Nothing was stored.", ...ledger.fields.check.lastLine > 0 ? [advice] : []];
+    : ["Nothing was stored.", ...rejectedCount > 0 ? [advice] : []];
   // The node validates a batch before it recognizes a repetition, so it may never tell.
   const code = error instanceof OutcomeUnknownError && "code" in error ? error.code : null;
   if (code === "invalidRecord" || code === "tooLarge") {
