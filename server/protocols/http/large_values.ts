@@ -62,6 +62,11 @@ export class LargeValues {
     return this.#values.size === 0;
   }
 
+  /** Total size of the values that it holds, in bytes. */
+  get sizeBytes(): number {
+    return this.#values.values().reduce((sum, { length }) => sum + length, 0);
+  }
+
   /** Copies the bytes and returns their placeholder, which must be used as a property value. */
   add(bytes: Uint8Array): string {
     this.#values.set(++this.#lastNumber, new Uint8Array(bytes));

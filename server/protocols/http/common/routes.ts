@@ -22,11 +22,14 @@ import { BYTES_TYPE, JSON_TYPE, mediaTypeOf } from "./request_body.ts";
 import { UNSTABLE } from "./schemas.ts";
 import { hasJsonBody } from "./json_limit.ts";
 
+/** The large values of a response, with their total size in bytes. */
+type LargeValueStore = LargeValueSink & { readonly sizeBytes: number };
+
 /** The context of a handler. */
 export interface AppEnv {
   Bindings: {
     session: HttpSession;
-    largeValues: LargeValueSink;
+    largeValues: LargeValueStore;
     timeSpans: TimeSpanCache;
   };
   /** The authenticated client. */
@@ -44,7 +47,7 @@ export interface RouteCall {
   readonly context: RouteContext;
   readonly deps: HttpDeps;
   readonly session: HttpSession;
-  readonly largeValues: LargeValueSink;
+  readonly largeValues: LargeValueStore;
   readonly access: Omit<Access, "broker">;
   /** The broker, which checks the client's ACLs and reserves memory for large messages. */
   readonly broker: Broker;
@@ -176,7 +179,7 @@ class ValidatedCall implements RouteCall {
   readonly context: RouteContext;
   readonly deps: HttpDeps;
   readonly session: HttpSession;
-  readonly largeValues: LargeValueSink;
+  readonly largeValues: LargeValueStore;
   readonly access: Access;
   readonly broker: Broker;
   readonly responseHeaders: Record<string, string> = {};

@@ -128,7 +128,8 @@ class JobListing {
   readonly #states: ReadonlySet<string>;
   readonly #isPendingOnly: boolean;
   readonly #jobs: Uint8Array[] = [];
-  #freeBytes: number;
+  readonly #bytesMax: number;
+  #jsonBytes = 0;
   readonly #total: Omit<Scan, "messages"> = {
     unreadable: [],
     trimmed: [],
@@ -145,7 +146,12 @@ class JobListing {
     this.#places = new Map(start.selection.places);
     this.#states = statesOf(call.query.state);
     this.#isPendingOnly = this.#states.isSubsetOf(new Set(PENDING_STATES));
-    this.#freeBytes = call.session.memoryGate.responses.reserve(PAGE_BYTES_MAX);
+    this.#bytesMax = call.session.memoryGate.responses.reserve(PAGE_BYTES_MAX);
+  }
+
+  /** Large values count even if their jobs aren't listed, because the request retains them. */
+  get #freeBytes(): number {
+    return this.#bytesMax - this.#jsonBytes - this.#call.largeValues.sizeBytes;
   }
 
   /** Returns the JSON of a {@link JobPage}. */
@@ -279,7 +285,7 @@ class JobListing {
       const fields = { state, attempts, dueTime: timeText(dueMs ?? -1), worker, preview, version };
       const tail = ENCODER.encode(`,${JSON.stringify(fields).slice(1)}`);
       this.#jobs.push(concatBytes([json.subarray(0, -1), tail]));
-      this.#freeBytes -= json.length;
+      this.#jsonBytes += json.length;
     }
     return this.#jobs.length === limit || this.#freeBytes <= 0;
   }
