@@ -163,7 +163,10 @@ export class UserAdmin implements UserApi {
     { credentials, password, quota }: UserChange,
     { expected, mustBeNew = false }: Expecting & { mustBeNew?: boolean } = {},
   ): Promise<UserReport> {
-    const condition = conditionOn(name, { expected });
+    // A name that has only ACLs or a quota has a version, but is no user yet. So the command itself
+    // checks `mustBeNew`.
+    const isNewUser = mustBeNew && isUserName(name) && expected?.includes(null);
+    const condition = conditionOn(name, isNewUser ? {} : { expected });
     const limits = Object.values(quota ?? NO_QUOTA).filter((limit) => limit !== null);
     const invalid = limits.find((limit) => !Number.isSafeInteger(limit + 1) || limit < 1);
     if (invalid !== undefined) {
@@ -191,7 +194,10 @@ export class UserAdmin implements UserApi {
         credentials: derived ?? null,
         quota: quota ?? null,
         expectedVersion,
-      }, condition);
+      }, condition).catch((error) => {
+        const exists = mustBeNew && error instanceof RejectedError && this.#user(name);
+        throw exists ? new ChangedError("the user", `user ${name} already exists`) : error;
+      });
     }
     return this.#reportOf(name);
   }

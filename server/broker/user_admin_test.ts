@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type AclBinding, BASIC_OPERATIONS, NO_QUOTA } from "../common/mod.ts";
+import { type AclBinding, BASIC_OPERATIONS, ChangedError, NO_QUOTA } from "../common/mod.ts";
 import { memoryUsers } from "../../tests/helpers/users/mod.ts";
 
 const READ_LOGS: AclBinding = {
@@ -17,6 +17,15 @@ Deno.test("UserAdmin.remove() removes a principal that has only ACLs, as after a
   assert.deepEqual((await users.list()).map(({ name }) => name), ["alice"]);
   await assert.rejects(users.remove("alise"), /user alise does not exist/);
   await assert.rejects(users.remove("alice"), /the last user/);
+});
+
+Deno.test("UserAdmin.put() adds a user that has only ACLs, if it must not exist", async () => {
+  const { users } = memoryUsers(() => ({}));
+  await users.alterAcls("alice", { add: [READ_LOGS] });
+  const add = (password: string) =>
+    users.put("alice", { password }, { expected: [null], mustBeNew: true });
+  await add("first");
+  await assert.rejects(add("second"), ChangedError);
 });
 
 Deno.test("UserAdmin adds and removes a user when a lost response causes a retry", async () => {

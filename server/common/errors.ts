@@ -212,8 +212,12 @@ export class RejectedError extends Error {
 /** The condition of a change doesn't hold (`expected.ts`). */
 export class ChangedError extends RejectedError {
   /** @param what Such as `the topic`. */
-  constructor(readonly what: string) {
-    super(`nothing was done, because ${what} has changed since it was shown: look at it again`);
+  constructor(
+    readonly what: string,
+    message: string =
+      `nothing was done, because ${what} has changed since it was shown: look at it again`,
+  ) {
+    super(message);
   }
 }
 

@@ -4,7 +4,9 @@
  * changes are ordered: by the Raft leader, the group coordinator or the queue's partition leader.
  *
  * A version has the form `<identity>.<state>`. The identity alone matches the object in any state,
- * but not another object of the same name.
+ * but not another object of the same name. A missing object has the version `null`, so
+ * `expected: [null]` means "must not exist". Release 0.8.0 finds no match for `null`, so its nodes
+ * refuse such a change, and never ignore the condition.
  *
  * @module
  */
@@ -15,8 +17,8 @@ import { identityOf } from "./message_count.ts";
 
 /** The condition of a change. */
 export interface Expecting {
-  /** The object must match one of these versions. `*` matches all. Default: no condition. */
-  readonly expected?: readonly string[] | undefined;
+  /** The object must match one of these versions. `*` matches all but `null`. Default: no condition. */
+  readonly expected?: readonly (string | null)[] | undefined;
 }
 
 /** Returns a version that depends on exactly these values. `identity` must not contain a dot. */
@@ -26,7 +28,7 @@ export function versionOf(identity: string | number, ...state: unknown[]): strin
 
 /** Weakens a condition, so that it only excludes a replaced object. */
 export function sameIdentity({ expected }: Expecting): Expecting {
-  return { expected: expected?.map(identityOf) };
+  return { expected: expected?.map((each) => each && identityOf(each)) };
 }
 
 /**
@@ -41,8 +43,13 @@ export function requireExpected(
 ): void {
   if (expected === undefined) return;
   const version = current();
-  const matches = (each: string) => each === "*" || `${version}.`.startsWith(`${each}.`);
-  if (version === null || !expected.some(matches)) throw new ChangedError(what);
+  const matches = (each: string | null) =>
+    each === null || version === null
+      ? each === version
+      : each === "*" || `${version}.`.startsWith(`${each}.`);
+  if (expected.some(matches)) return;
+  if (!expected.includes(null)) throw new ChangedError(what);
+  throw new ChangedError(what, `nothing was done, because ${what} already exists`);
 }
 
 /**

@@ -262,7 +262,9 @@ export class Metadata {
       try {
         const response = await this.#proposeOnce({ bytes, condition }, timeoutMs);
         if (response?.rejection === null) return;
-        if (response?.changed !== undefined) throw new ChangedError(response.changed);
+        if (response?.changed !== undefined) {
+          throw new ChangedError(response.changed, response.rejection);
+        }
         if (response !== null) throw new RejectedError(response.rejection);
       } catch (error) {
         // The change may be that of an earlier attempt, whose response was lost.

@@ -139,7 +139,17 @@ const OPERATOR_CALLS: CallTable<Calls<OperatorCalls>> = {
 
 /** The calls on queues and their settings. */
 const CATALOG_CALLS: CallTable<Omit<QueueApi, keyof WorkerCalls | keyof OperatorCalls>> = {
-  create: { run: async ({ acls, api }, name, how) => await api.create(asWorker(acls, name), how) },
+  create: {
+    async run({ acls, api }, name, { changes = {}, isShareGroup }) {
+      const owned = asWorker(acls, name);
+      if (Object.keys(changes).length > 0) {
+        await authorizeChanges({ acls, api }, name.queue, changes);
+      }
+      await api.create(owned, { changes, chooser: acls.caller.grantee, isShareGroup });
+    },
+    audit: ({ queue }, { changes = {} }) =>
+      Object.keys(changes).length > 0 && ["alter queue", queue, changesText(changes)],
+  },
   settings: {
     run({ acls, api }, name, options) {
       acls.group("describe", name.queue);
@@ -165,13 +175,8 @@ const CATALOG_CALLS: CallTable<Omit<QueueApi, keyof WorkerCalls | keyof Operator
   },
   explicitSettings: { needs: onGroup("describeConfigs"), cost: FREE },
   configure: {
-    // ⛔ Require topic ACLs too, because queue settings control where messages are copied and when
-    // they are dropped.
     async run({ acls, api }, queue, changes, options) {
-      acls.group("alterConfigs", queue);
-      const deadLetters = changes[GROUP_SETTINGS.deadLetterTopic.name];
-      if (deadLetters) acls.topic("write", deadLetters);
-      for (const each of await api.list({ queue })) acls.topic("read", each.topic);
+      await authorizeChanges({ acls, api }, queue, changes);
       await api.configure(queue, changes, acls.owned({ ...options, chooser: acls.caller.grantee }));
     },
     audit: (name, changes) => ["alter queue", name, changesText(changes)],
@@ -227,6 +232,21 @@ export function createQueueApi(deps: QueuesDeps): QueueApi {
 function asWorker<Name extends QueueName>(acls: Acls, name: Name): Name {
   acls.consumer(name.queue, [name.topic]);
   return acls.owned(name);
+}
+
+/**
+ * ⛔ Requires topic ACLs too, because queue settings control where messages are copied and when
+ * they are dropped.
+ */
+async function authorizeChanges(
+  { acls, api }: { acls: Acls; api: Pick<QueueApi, "list"> },
+  queue: string,
+  changes: Readonly<Record<string, string | null>>,
+): Promise<void> {
+  acls.group("alterConfigs", queue);
+  const deadLetters = changes[GROUP_SETTINGS.deadLetterTopic.name];
+  if (deadLetters) acls.topic("write", deadLetters);
+  for (const each of await api.list({ queue })) acls.topic("read", each.topic);
 }
 
 /**

@@ -49,6 +49,17 @@ export interface ConfigureOptions extends Owned, WithAuthorizer, Expecting {
   readonly topic?: string;
 }
 
+/** Options of {@link QueueApi.create}. */
+export interface CreateOptions extends WithAuthorizer {
+  /** Selects Kafka's defaults. */
+  readonly isShareGroup: boolean;
+  /**
+   * Changes of the settings, as for {@link QueueApi.configure}. They are stored after the queue,
+   * so a creation whose condition fails changes no setting. Default: none.
+   */
+  readonly changes?: Readonly<Record<string, string | null>>;
+}
+
 /** Identifies one partition of a queue. */
 export interface QueuePartition extends QueueName {
   readonly partition: number;
@@ -205,11 +216,8 @@ export interface QueueApi {
    * It creates a missing queue like {@link take}. `expected` refers to the message.
    */
   decide(target: JobTarget, offset: number, action: JobRequest): Promise<JobDecision>;
-  /**
-   * Creates the queue if it doesn't exist, even if it was deleted before. `isShareGroup` selects
-   * Kafka's defaults.
-   */
-  create(name: QueueName, options: { isShareGroup: boolean }): Promise<void>;
+  /** Creates the queue if it doesn't exist, even if it was deleted before. */
+  create(name: QueueName, options: CreateOptions): Promise<void>;
   /**
    * Returns why a take request may not auto-create the queue, by local metadata. `null` if it may,
    * or it exists.

@@ -6,11 +6,13 @@
 
 import { sleep } from "../../../world/mod.ts";
 import {
+  ChangedError,
   InvalidSettingError,
   LimitExceededError,
   partitionsMaxForMemory,
   requireExpected,
   sameIdentity,
+  type SettingValues,
   UnavailableError,
   UnknownQueueError,
   UnknownTopicError,
@@ -29,6 +31,7 @@ import { GROUP_SETTINGS, QueueSettings, requireRetained } from "./queue_settings
 import { PROMPT_START_MS } from "./queue_start.ts";
 import type {
   ConfigureOptions,
+  CreateOptions,
   QueueName,
   QueuePartition,
   QueuesDeps,
@@ -52,10 +55,18 @@ export class QueueCatalog {
     this.rpc = serveQueues(deps);
   }
 
-  async create(name: QueueName, { isShareGroup }: { isShareGroup: boolean }): Promise<void> {
+  async create(name: QueueName, options: CreateOptions): Promise<void> {
+    const { changes = {}, chooser = null, isShareGroup } = options;
     await this.#deps.routes.refresh("the queue may have been deleted");
-    const info = this.find(name) ??
-      await this.findOrCreate(name, { isShareGroup, isExplicit: true });
+    this.#requireRetainedBackoffs(name, changes);
+    const existing = name.expected ? undefined : this.find(name);
+    const info = existing ??
+      await this.findOrCreate(name, { changes, isShareGroup, isExplicit: true }).catch((error) => {
+        throw error instanceof ChangedError ? this.#creationErrorOf(name) : error;
+      });
+    if (Object.keys(changes).length > 0) {
+      await this.configure(name.queue, changes, { ...name, chooser, expected: [`${info.id}`] });
+    }
     if (isShareGroup || info.fromMs !== null) return;
     // ⛔ The queue starts at `latest`, and the caller expects it to deliver every message that is
     // produced after this call. Requesting a report makes each partition leader record its start
@@ -68,11 +79,24 @@ export class QueueCatalog {
     );
   }
 
+  /** Explains why the condition "must not exist" has failed. */
+  #creationErrorOf({ queue, topic }: QueueName): Error {
+    if (this.find({ queue, topic }) !== undefined) {
+      const text = `${topic} already has a queue ${queue}: choose another name`;
+      return new ChangedError("the queue", text);
+    }
+    return new UnavailableError(
+      `queue ${queue} was not created: the metadata leader runs an older release that can't check ` +
+        "If-None-Match, or the queue was just deleted. Retry when all nodes run this release",
+    );
+  }
+
+  /** @param options `changes` only determines the start offset here. */
   async findOrCreate(
-    { owner = "", queue: name, topic }: QueueName,
-    { isExplicit, isShareGroup }: { isExplicit: boolean; isShareGroup: boolean },
+    { expected, owner = "", queue: name, topic }: QueueName,
+    { changes = {}, isExplicit, isShareGroup }: CreateOptions & { isExplicit: boolean },
   ): Promise<QueueInfo> {
-    const { clock, dates, logger, routes } = this.#deps;
+    const { clock, dates, logger, metadata, random, routes } = this.#deps;
     const validateAutoCreate = () => {
       const rejection = isExplicit
         ? null
@@ -86,22 +110,29 @@ export class QueueCatalog {
     const { topicEpoch, topic: topicInfo } = await routes.mustFindPartition(topic);
     const createdMs = Math.max(0, Math.floor(dates().earliestMs));
     const promptUntilMs = clock.nowMs() + PROMPT_START_MS;
-    const fromMs = this.settings({ queue: name, topic }, { isShareGroup }).fromMs(createdMs);
+    const condition = conditionOn({ queue: name, topic, expected });
+    metadata.requireLocally(condition);
+    const overrides = withChanges(metadata.state.queues.settings.get(name)?.settings, changes);
+    const settings = new QueueSettings({ name, topic, isShareGroup }, { overrides, random });
+    const fromMs = settings.fromMs(createdMs);
     if (this.find({ queue: name, topic }) === undefined) {
       validateAutoCreate();
       const partitions = topicInfo.partitions.length;
       const onProposed = this.#reserveCapacity({ name, owner, topic, partitions });
-      await this.#deps.metadata.propose({
-        kind: "createQueue",
-        name,
-        topic,
-        topicEpoch,
-        owner,
-        isShareGroup,
-        fromMs,
-        createdMs,
-        isExplicit,
-      }).finally(onProposed);
+      await metadata.propose(
+        {
+          kind: "createQueue",
+          name,
+          topic,
+          topicEpoch,
+          owner,
+          isShareGroup,
+          fromMs,
+          createdMs,
+          isExplicit,
+        },
+        { condition },
+      ).finally(onProposed);
       validateAutoCreate(); // the queue may have been created and deleted in the meantime
       if (!isExplicit) logger.log("info", "auto-created a queue", { topic, queue: name });
     }
@@ -179,10 +210,9 @@ export class QueueCatalog {
     const confirmed = (this.#deps.metadata.state.queues.settings.get(name)?.choices ?? [])
       .filter(({ setting, user }) => user !== chooser && Object.hasOwn(changes, setting))
       .map(({ setting }) => setting);
-    const all = Object.entries({ ...before, ...changes });
-    const isSame = all.every(([key, value]) => value === (before[key] ?? null));
+    const isSame = Object.entries(changes).every(([key, value]) => value === (before[key] ?? null));
     if (isSame && confirmed.length === 0) return;
-    const settings = Object.fromEntries(all.filter(([, value]) => value !== null)) as typeof before;
+    const settings = withChanges(before, changes);
     await this.#deps.metadata.propose(
       { kind: "configureQueue", name, owner, before, settings, chooser, confirmed },
       { condition },
@@ -317,6 +347,14 @@ export function unknownQueue({ queue, topic }: QueueName): UnknownQueueError {
 
 function conditionOn({ expected, queue, topic }: QueueName): Condition {
   return { object: { kind: "queue", name: queue, topic }, expected };
+}
+
+function withChanges(
+  settings: SettingValues | undefined,
+  changes: Readonly<Record<string, string | null>>,
+): SettingValues {
+  const all = Object.entries({ ...settings, ...changes });
+  return Object.fromEntries(all.filter(([, value]) => value !== null)) as SettingValues;
 }
 
 function validateQueueName(name: string): void {

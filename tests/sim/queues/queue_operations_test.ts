@@ -321,6 +321,42 @@ Deno.test("A deletion is refused if its condition is outdated, or would be ignor
   cluster.finish();
 });
 
+Deno.test("Of concurrent creations with If-None-Match, one wins and keeps its settings", async () => {
+  const cluster = await setUp("creations");
+  await cluster.put(3);
+  const headers = { "if-none-match": "*" };
+  const send = (line: string, body?: unknown) => sendHttp(cluster, { line, body, headers });
+  const limits = ["2", "3", "4"];
+  const responses = await cluster.clock.settle(
+    Promise.all(limits.map((limit) =>
+      send("PUT /v1/topics/t/queues/new", {
+        settings: { "share.delivery.count.limit": limit, "share.auto.offset.reset": "latest" },
+      })
+    )),
+  );
+  const statuses = responses.map(({ status }) => status);
+  assert.deepEqual(statuses.toSorted(), [200, 412, 412]);
+  const stored = await cluster.call(({ queues }) => queues.explicitSettings("new"));
+  assert.equal(stored["share.delivery.count.limit"], limits[statuses.indexOf(200)]);
+  const [report] = await cluster.call(({ queues }) =>
+    queues.reports([{ topic: "t", queue: "new" }])
+  );
+  assert.equal(report!.available, 0, "the queue starts at the latest offset");
+
+  const statusOf = async (line: string, body?: unknown) =>
+    (await cluster.clock.settle(send(line, body))).status;
+  const offsets = { topic: "t", to: "earliest" };
+  assert.equal(await statusOf("POST /v1/groups/g/reset", offsets), 200);
+  assert.equal(await statusOf("POST /v1/groups/g/reset", offsets), 412);
+  for (const path of ["topics/t/queues/new", "topics/t", "groups/g"]) {
+    assert.equal(await statusOf(`DELETE /v1/${path}`), 412, path);
+  }
+  for (const path of ["topics/t/queues/missing", "topics/missing", "groups/missing"]) {
+    assert.equal(await statusOf(`DELETE /v1/${path}`), 404, path);
+  }
+  cluster.finish();
+});
+
 Deno.test("A purge succeeds while the segment rotates", async () => {
   const { call, finish, partition, put, wait } = await setUp("purge and rotation");
   let purged = 0;

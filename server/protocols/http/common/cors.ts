@@ -16,6 +16,7 @@ const PREFLIGHT_HEADERS = {
       "content-type",
       "idempotency-key",
       "if-match",
+      "if-none-match",
       "last-event-id",
     ],
     // The first three are added by OpenTelemetry (W3C Trace Context and Baggage).

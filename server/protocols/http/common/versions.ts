@@ -1,6 +1,6 @@
 /**
- * The HTTP form of conditional changes (`common/expected.ts`). A route that has no `If-Match` among
- * its headers refuses it.
+ * The HTTP form of conditional changes (`common/expected.ts`). A route that lacks these headers
+ * refuses them.
  *
  * @module
  */
@@ -11,13 +11,14 @@ import type { Expecting } from "../../../common/mod.ts";
 /** The field of an object that a conditional request names. */
 export const Version: z.ZodString = z.string().describe(
   "Send it in `If-Match` to change the object only if it is still like this. " +
-    "The part before the dot matches until the object is replaced",
+    "The part before the dot matches until the object is replaced, or for a group, while one has that name",
 );
 
 /** The headers of a conditional route. */
 export const IfMatch = z.object({
   "if-match": z.string().max(1000).optional()
     .describe("The `version` that you have seen. If it is outdated, the response is 412"),
+  "if-none-match": z.literal("*").optional().describe("If the object exists, the response is 412"),
 });
 
 /**
@@ -29,6 +30,9 @@ export function tagsIn(header: string): string[] {
 }
 
 /** Returns the condition of a request. */
-export function conditionOf({ "if-match": header }: z.output<typeof IfMatch>): Expecting {
-  return { expected: header === undefined ? undefined : tagsIn(header) };
+export function conditionOf(headers: z.output<typeof IfMatch>): Expecting {
+  const { "if-match": tags, "if-none-match": mustNotExist } = headers;
+  // No object satisfies both headers.
+  if (mustNotExist) return { expected: tags === undefined ? [null] : [] };
+  return { expected: tags === undefined ? undefined : tagsIn(tags) };
 }

@@ -240,7 +240,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     response: noContent("The group and its offsets were deleted"),
   }, async ({ broker, headers, params: { group } }) => {
     const condition = conditionOf(headers);
-    if (!condition.expected && (await broker.groupReports(group)).length === 0) {
+    if (!headers["if-match"] && (await broker.groupReports(group)).length === 0) {
       throw notFound(group);
     }
     await broker.deleteGroup(group, condition);

@@ -215,18 +215,20 @@ export const QUEUE_ROUTES: readonly Route[] = [
     description: "Settings are shared by all queues with the same name, across topics. " +
       "With `If-None-Match: *`, the queue must be new, and inherits no settings of deleted queues.",
     params: QueueParams,
-    headers: IfMatch.extend({ "if-none-match": z.literal("*").optional() }),
+    headers: IfMatch,
     json: only({ settings: SettingChanges }),
     response: jsonOf(QueueDetails, "The queue"),
   }, async ({ access, broker, headers, json, params: name }) => {
-    let changes = parseSettings(GROUP_SETTINGS, Object.entries(json.settings));
+    const changes = parseSettings(GROUP_SETTINGS, Object.entries(json.settings));
     // Check the ACLs first, so that a denied request changes nothing.
     access.must("read", "group", name.queue);
     access.must("read", "topic", name.topic);
     await broker.logStartOffset(name.topic);
-    if (headers["if-none-match"]) changes = { ...await resetsForNew(broker, name), ...changes };
     const { expected } = conditionOf(headers);
-    if (Object.keys(changes).length > 0 || expected) {
+    if (expected?.includes(null)) {
+      const all = { ...await resetsForNew(broker, name), ...changes };
+      await broker.queues.create({ ...name, expected }, { ...HTTP_QUEUE, changes: all });
+    } else if (Object.keys(changes).length > 0 || expected) {
       await broker.queues.configure(name.queue, changes, { expected, topic: name.topic });
     }
     if (expected === undefined) await broker.queues.create(name, HTTP_QUEUE);
@@ -377,19 +379,9 @@ export const QUEUE_ROUTES: readonly Route[] = [
   ),
 ];
 
-/**
- * Returns the changes that remove the settings which deleted queues of this name have left behind.
- * @throws {HttpError} if the queue exists.
- */
+/** Returns the changes that remove the settings which deleted queues of this name have left. */
 async function resetsForNew({ queues }: Broker, name: QueueName): Promise<Record<string, null>> {
   const namesakes = await queues.list({ queue: name.queue });
-  if (namesakes.some(({ topic }) => topic === name.topic)) {
-    throw new HttpError(
-      409,
-      "conflict",
-      `${name.topic} already has a queue ${name.queue}: choose another name`,
-    );
-  }
   const left = namesakes.length > 0 ? [] : Object.keys(queues.settings(name, HTTP_QUEUE).overrides);
   return Object.fromEntries(
     left.filter((key) => !key.startsWith("consumer.")).map((key) => [key, null]),
