@@ -66,6 +66,7 @@ interface SyncedCommit {
   /** Size of its appends, and of those that wait for the next commit. */
   bytes: number;
   startMs: number;
+  /** When its appends can be acknowledged. */
   endMs: number;
   /** Whether all of its logs bypassed the journal. */
   hasOnlyBusyLogs: boolean;

@@ -481,12 +481,13 @@ export class GroupCommit implements CommitCycles {
       if (committed !== undefined) {
         await committed;
         this.#progress = "written";
-        this.#measureCommit(cycle);
+        this.#measureCommit();
       }
       if (this.#needsCommitRecord(cycle)) {
         await this.#writeCommitRecord(cycle);
         this.#progress = "recorded";
       }
+      if (committed !== undefined && cycle.isAnySynced) this.#expectAppends(cycle);
       this.#finishCommit(cycle);
     } catch (error) {
       // Fail immediately, because the move in progress may take a long time on a failing disk.
@@ -595,16 +596,25 @@ export class GroupCommit implements CommitCycles {
     return this.#store.disk.commit(writes, this.#filesToSync.map((file) => file.disk!));
   }
 
-  #measureCommit(cycle: Cycle): void {
-    const startMs = this.#startMs;
-    const endMs = this.#store.clock.nowMs();
-    const bytes = cycle.pendingBytes + this.#filling.pendingBytes;
-    this.latency.add(endMs - startMs);
-    this.#layout.prefill.record(endMs - startMs);
-    const hasOnlyBusyLogs = this.#layout.data.length === 0;
-    if (cycle.isAnySynced) this.#delay.recordCommit({ bytes, startMs, endMs, hasOnlyBusyLogs });
+  #measureCommit(): void {
+    const durationMs = this.#store.clock.nowMs() - this.#startMs;
+    this.latency.add(durationMs);
+    this.#layout.prefill.record(durationMs);
     this.counts.commits++;
     this.counts.syncs += this.#filesToSync.length;
+  }
+
+  /**
+   * Starts the commit delay. Call it after the commit record is written. On a slow disk, that write
+   * takes longer than the delay, which would then end before any producer has its response.
+   */
+  #expectAppends(cycle: Cycle): void {
+    this.#delay.recordCommit({
+      bytes: cycle.pendingBytes + this.#filling.pendingBytes,
+      startMs: this.#startMs,
+      endMs: this.#store.clock.nowMs(),
+      hasOnlyBusyLogs: this.#layout.data.length === 0,
+    });
   }
 
   /**

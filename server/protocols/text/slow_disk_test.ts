@@ -43,7 +43,6 @@ class Producer {
       if (count === null) return;
       reader.filled(count);
       while (reader.next() === "frame") {
-        // An append that has waited for 20 s is refused.
         if (reader.end - reader.start === "OK".length) this.answered++;
         else this.refused++;
       }
@@ -95,8 +94,7 @@ Deno.test("A slow disk applies backpressure to clients instead of filling the no
   for (let i = 0; i < CLIENTS; i++) producers.push(new Producer(await connect()));
   // Bytes that clients have sent without a response yet, in pipes, read buffers and the log store.
   const heldBytes = () =>
-    producers.reduce((sum, { answered, refused, sent }) => sum + sent - answered - refused, 0) *
-    PAYLOAD_BYTES;
+    producers.reduce((sum, { sent, answered }) => sum + sent - answered, 0) * PAYLOAD_BYTES;
   const seen: number[] = [];
   const endMs = clock.nowMs() + SIMULATED_MS;
   while (clock.nowMs() < endMs) {
@@ -105,11 +103,12 @@ Deno.test("A slow disk applies backpressure to clients instead of filling the no
   }
   const answered = producers.map((producer) => producer.answered);
   assert.ok(Math.min(...answered) >= 20, `each client gets on: ${answered}`);
-  assert.ok(producers.every((each) => each.refused <= each.answered / 2));
-  // A read buffer needs four commits to grow.
-  const early = Math.max(...seen.slice(0, 40));
+  assert.deepEqual(producers.filter(({ refused }) => refused > 0), []);
+  // A commit takes 1.2 s. If each takes a whole window of 256 KiB, that is 1,600 values.
+  assert.ok(answered.reduce((sum, count) => sum + count) >= 1600, `acknowledged: ${answered}`);
+  const early = Math.max(...seen.slice(0, 20));
   const late = Math.max(...seen.slice(-20));
-  assert.ok(late <= 1.2 * early, `${early} bytes held in the first 20 s, ${late} at the end`);
+  assert.ok(late <= 1.2 * early, `${early} bytes held in the first 10 s, ${late} in the last`);
   // Each client has a pipe and a read buffer.
   const limit = CLIENTS * 350_000 + PENDING_BYTES_MAX;
   assert.ok(Math.max(...seen) < limit, `${Math.max(...seen)} bytes held, ${limit} expected`);
