@@ -1,6 +1,6 @@
 /**
  * Merges the messages of several partitions in timestamp order, forward or backward. It reads
- * lazily, in chunks.
+ * lazily, in chunks. A partition's own messages stay in offset order (merge_order.ts).
  *
  * @module
  */
@@ -17,6 +17,7 @@ import {
 import type { FetchedMessages, Fetcher, TopicOffsets } from "../../controller/mod.ts";
 import { WouldBlockError } from "../../replication/mod.ts";
 import { FilterScan } from "./filter_scan.ts";
+import { LOOKAHEAD_MESSAGES, orderEntries, type ScannedTimes } from "./merge_order.ts";
 import type { FilteredMessage, MessageFilter, Verdict } from "./message_filter.ts";
 import type { TimeSpans } from "./time_spans.ts";
 import type { Decoded } from "../../schemas/mod.ts";
@@ -115,7 +116,6 @@ export interface ReadMessage {
   readonly endOffset: number;
   /** The number of messages in a range that is filtered out. Default: one for each offset. */
   readonly count?: number;
-  readonly timestampMs: number;
   /** See `MessageReader.sizeBytes`. 0 if the message is filtered out. */
   readonly sizeBytes: number;
   /** The message's JSON, or `null` if it is filtered out or unreadable. */
@@ -140,6 +140,8 @@ interface ReadyMessage extends ReadMessage {
    * hold one.
    */
   readonly isLarge: boolean;
+  /** The time by which the merge orders it. */
+  orderMs: number;
 }
 
 /**
@@ -238,8 +240,8 @@ export class MergedReader {
     for (const source of this.#sources) source.dropReadAhead();
   }
 
-  #isBefore(a: ReadMessage, b: ReadMessage): boolean {
-    return this.#isBackward ? a.timestampMs >= b.timestampMs : a.timestampMs < b.timestampMs;
+  #isBefore(a: ReadyMessage, b: ReadyMessage): boolean {
+    return this.#isBackward ? a.orderMs >= b.orderMs : a.orderMs < b.orderMs;
   }
 }
 
@@ -255,6 +257,8 @@ class PartitionSource {
   readonly #spans: TimeSpans | undefined;
   /** Buffered messages in reverse order: the last element is returned next. */
   #ready: ReadyMessage[] = [];
+  /** What the running {@link fill} has scanned. `null` if there is nothing to merge with. */
+  #scanned: ScannedTimes | null = null;
   readonly #bounds: OffsetBounds;
   readonly #name: string;
   readonly #options: ReaderOptions;
@@ -275,7 +279,7 @@ class PartitionSource {
     this.#spans = options.times?.spansOf?.(partition);
     // A backward read has no byte limit, so it must first learn how large the messages are.
     const expected = options.isBackward ? 0 : (options.expected ?? 0) / options.places.size;
-    this.#chunkMessages = Math.max(CHUNK_MESSAGES_MIN, Math.ceil(expected));
+    this.#chunkMessages = Math.max(this.#chunkMessagesMin, Math.ceil(expected));
     this.#bounds = options.bounds?.get(partition) ??
       { start: 0, end: Infinity };
     const { end, start } = this.#bounds;
@@ -289,13 +293,21 @@ class PartitionSource {
     return Math.ceil(Math.min(aheadBytesMax?.() ?? Infinity, READ_BYTES_MAX) / places.size);
   }
 
-  get head(): ReadMessage | null {
+  get #isMerged(): boolean {
+    return this.#options.places.size > 1;
+  }
+
+  get #chunkMessagesMin(): number {
+    return this.#isMerged ? LOOKAHEAD_MESSAGES : CHUNK_MESSAGES_MIN;
+  }
+
+  get head(): ReadyMessage | null {
     return this.#ready.at(-1) ?? null;
   }
 
   dropReadAhead(): void {
     this.#ready = [];
-    this.#chunkMessages = CHUNK_MESSAGES_MIN;
+    this.#chunkMessages = this.#chunkMessagesMin;
   }
 
   /** Takes the next message, unless it must be read again. */
@@ -332,8 +344,13 @@ class PartitionSource {
       if (scheduler.isTimeUp) await scheduler.nextAfter(++this.#steps.count);
       this.position = this.#spans?.skip(this.position, { ...times!, isBackward }) ?? this.position;
       const previous = this.position;
-      if (isBackward) await this.#readBefore(count);
-      else await this.#readAfter(count);
+      const scanned = this.#isMerged ? { offsets: [], timestampsMs: [] } : null;
+      this.#scanned = scanned;
+      const isLast = isBackward ? await this.#readBefore(count) : await this.#readAfter(count);
+      this.#scanned = null;
+      if (scanned !== null) {
+        this.#ready = orderEntries(this.#ready, { isBackward, isLast, scanned });
+      }
       this.isAtEnd = this.#ready.length === 0 && this.position === previous;
       if (this.isAtEnd) return false;
       // If nothing was buffered, continue: readable messages may follow the skipped ones.
@@ -344,27 +361,41 @@ class PartitionSource {
       const skipped = {
         offset: this.position,
         endOffset: this.position,
-        timestampMs: isBackward ? Infinity : -Infinity,
+        orderMs: isBackward ? Infinity : -Infinity,
       };
       this.#ready = [{ ...skipped, sizeBytes: 0, found: null, unreadable: null, isLarge: false }];
       return true;
     }
   }
 
-  async #readAfter(countMax: number): Promise<void> {
-    const count = Math.min(countMax, this.#bounds.end - this.position);
-    if (count <= 0) return;
-    const { bytes, end, messages } = await this.#read(this.position, { count });
-    this.#adaptChunk(bytes);
-    this.#ready = messages.reverse();
-    if (messages.length === 0) this.position = end;
+  /** Reads the messages from the current offset. Returns whether no more are known to follow. */
+  async #readAfter(countMax: number): Promise<boolean> {
+    const endMax = Math.min(this.position + countMax, this.#bounds.end);
+    if (endMax <= this.position) return true;
+    let ready: ReadyMessage[] = [];
+    let totalBytes = 0;
+    let isLast = false;
+    // A fetch may end with its segment or batch, but a merge needs the messages that follow.
+    for (let at = this.position; at < endMax;) {
+      const { bytes, end, messages } = await this.#read(at, { count: endMax - at });
+      if (ready.length + messages.length === 0) this.position = end;
+      ready = ready.concat(messages);
+      totalBytes += bytes;
+      isLast = end <= at || end >= this.#bounds.end;
+      at = end;
+      const needsMore = this.#scanned !== null && this.#scanned.offsets.length < LOOKAHEAD_MESSAGES;
+      if (!needsMore || messages.length === 0 || totalBytes >= this.#maxBytes) break;
+    }
+    this.#adaptChunk(totalBytes);
+    this.#ready = ready.reverse();
+    return isLast;
   }
 
   /**
    * Reads the messages before the current offset. The oldest are dropped if they exceed the byte
-   * limit.
+   * limit. Returns whether it has reached the oldest message.
    */
-  async #readBefore(count: number): Promise<void> {
+  async #readBefore(count: number): Promise<boolean> {
     const { lastStableOffset: stable, logStartOffset: first } = await this.#offsets();
     const start = Math.max(first, this.#bounds.start, this.position - count);
     let ready: ReadyMessage[] = [];
@@ -391,6 +422,7 @@ class PartitionSource {
     this.#adaptChunk(totalBytes);
     this.#ready = ready;
     if (ready.length === 0) this.position = Math.min(previous, this.position);
+    return ready[0]?.offset === Math.max(first, this.#bounds.start);
   }
 
   /** @param bytes Size of the previous chunk. */
@@ -454,7 +486,7 @@ class PartitionSource {
     const deleted: ReadyMessage = {
       offset,
       endOffset: logStartOffset,
-      timestampMs: -Infinity,
+      orderMs: -Infinity,
       sizeBytes: 0,
       found: null,
       isLarge: false,
@@ -501,7 +533,7 @@ class PartitionSource {
           messages.push({
             offset: firstOffset,
             endOffset: lastOffset + 1,
-            timestampMs: reader.timestampMs,
+            orderMs: reader.timestampMs,
             sizeBytes: 0,
             found: null,
             isLarge: false,
@@ -530,6 +562,8 @@ class PartitionSource {
             continue;
           }
           bytes += sizeBytes;
+          this.#scanned?.offsets.push(reader.offset);
+          this.#scanned?.timestampsMs.push(timestampMs);
           const message = isInRange && decoder && reader.message();
           if (message && decoder.hasSchema(message)) {
             encoded.push({ index: messages.length, message: copyOf(message), sizeBytes });
@@ -615,14 +649,14 @@ class PartitionSource {
     reader: MessageReader,
     { isLarge, matches, writer }: { isLarge: boolean; matches: Verdict; writer: MatchWriter },
   ): ReadyMessage {
-    const { offset, sizeBytes, timestampMs } = reader;
+    const { offset, sizeBytes, timestampMs: orderMs } = reader;
     const endOffset = offset + 1;
     if (matches !== true) {
       return {
         partition: this.partition,
         offset,
         endOffset,
-        timestampMs,
+        orderMs,
         unreadable: null,
         sizeBytes: 0,
         found: null,
@@ -631,7 +665,7 @@ class PartitionSource {
       };
     }
     const found = isLarge ? null : writer.message(this.partition, reader.message()).take();
-    return { offset, endOffset, timestampMs, unreadable: null, sizeBytes, found, isLarge };
+    return { offset, endOffset, orderMs, unreadable: null, sizeBytes, found, isLarge };
   }
 
   #offsets(): Promise<TopicOffsets> {

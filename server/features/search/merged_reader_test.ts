@@ -120,7 +120,11 @@ Deno.test("MergedReader returns control to its caller during a long run of abort
 
 Deno.test("MergedReader preserves partition order and returns the earliest message first", async () => {
   const shared = await NODES.start();
-  await fc.assert(fc.property(TIMES, async (times) => {
+  await fc.assert(fc.asyncProperty(TIMES, async (unsorted) => {
+    const times = unsorted.map((batches) => {
+      const sorted = batches.flat().sort((a, b) => a - b);
+      return batches.map(({ length }) => sorted.splice(0, length));
+    });
     const topic = await topicOf(times, shared);
     const values = await readAll(topic, { places: new Map(times.map((_, index) => [index, 0])) });
     // A naive reference merge.
@@ -139,7 +143,7 @@ Deno.test("MergedReader preserves partition order and returns the earliest messa
 
 Deno.test("MergedReader returns the same messages when reading backward", async () => {
   const shared = await NODES.start();
-  await fc.assert(fc.property(TIMES, async (times) => {
+  await fc.assert(fc.asyncProperty(TIMES, async (times) => {
     const topic = await topicOf(times, shared);
     const starts: ReadOffsets = new Map(times.map((_, index) => [index, 0]));
     const ends: ReadOffsets = new Map(
@@ -153,6 +157,38 @@ Deno.test("MergedReader returns the same messages when reading backward", async 
       assert.deepEqual(own.toReversed(), own.toSorted((a, b) => offsetOf(a) - offsetOf(b)));
     }
   }));
+});
+
+Deno.test("MergedReader holds back no partition behind a late or a future timestamp", async () => {
+  const shared = await NODES.start();
+  const count = 600;
+  const skews = fc.uniqueArray(fc.tuple(fc.nat(count - 1), fc.constantFrom(-1e6, 1e6)), {
+    maxLength: 8,
+    selector: ([id]) => id,
+  });
+  const property = fc.asyncProperty(skews, fc.boolean(), fc.boolean(), async (...choices) => {
+    const [skews, isBackward, isFiltered] = choices;
+    // Message `id` is in partition `id % 3`. No outlier is among the last or first ten of its own.
+    const skewOf = new Map(skews.filter(([id]) => id >= 30 && id < count - 30));
+    const timeOf = (id: number) => 2e6 + id + (skewOf.get(id) ?? 0);
+    const times = [0, 1, 2].map((index) =>
+      Array.from(
+        { length: count / 30 },
+        (_, batch) => Array.from({ length: 10 }, (_, at) => timeOf(30 * batch + 3 * at + index)),
+      )
+    );
+    const filter: MessageFilter = function* ({ offset }) {
+      yield;
+      return !isFiltered || offset % 5 === 0;
+    };
+    const places = new Map(times.map((_, index) => [index, isBackward ? count / 3 : 0]));
+    const values = await readAll(await topicOf(times, shared), { filter, isBackward, places });
+    assert.equal(new Set(values).size, isFiltered ? count / 5 : count);
+    const ids = values.map((value) => 3 * offsetOf(value) + parseInt(value))
+      .filter((id) => !skewOf.has(id));
+    assert.deepEqual(ids, ids.toSorted((a, b) => isBackward ? b - a : a - b));
+  });
+  await fc.assert(property);
 });
 
 Deno.test("MergedReader skips filtered and deleted messages", async () => {
@@ -271,7 +307,7 @@ Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messa
   while (true) {
     const read = await reader.next();
     if (read === null) break;
-    times.push(read.timestampMs);
+    times.push(Date.parse(jsonOf(read.found!).timestamp));
     reader.dropReadAhead();
   }
   assert.deepEqual(times, [1, 2, 3, 4, 5, 6, 7]);
@@ -280,7 +316,7 @@ Deno.test("MergedReader.dropReadAhead() frees its buffers without skipping messa
 Deno.test("MergedReader returns exactly the messages within its bounds, in both directions", async () => {
   const shared = await NODES.start();
   await fc.assert(
-    fc.property(
+    fc.asyncProperty(
       TIMES,
       fc.nat(8),
       fc.nat(16),
