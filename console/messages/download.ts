@@ -70,7 +70,8 @@ export async function* pagesOf(view: View, signal: AbortSignal): AsyncGenerator<
   for (let after = "";;) {
     const path = apiPath(["topics", view.topic, "messages"], { ...firstPageQuery(view), after });
     const page = await request<MessagePage>(path, { signal });
-    yield page;
+    // A transaction that began during the download hides only messages that are newer than it.
+    yield { ...page, behindTransaction: [] };
     if (page.isEnd) return;
     after = page.after;
   }

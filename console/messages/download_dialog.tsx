@@ -11,6 +11,7 @@ import { bytesText, Choice, count, counted, Dialog, Field, Notice, Select } from
 import type { Display } from "./columns.ts";
 import { FILE_TYPES, pagesOf, saveFile } from "./download.ts";
 import type { MessageWindow, Start, View } from "./message_window.ts";
+import { omissionsOf, omissionTexts } from "./omissions.ts";
 
 /**
  * A download ends with the page that reaches this size, because the browser holds the file in
@@ -44,22 +45,18 @@ export function DownloadDialog({ display, onClose, partitionCount, view, window 
     let bytes = 0;
     let saved = 0;
     let scanned = 0;
-    let warning = "";
+    let omissions = omissionsOf([]);
+    const warnings: string[] = [];
     async function* pages(): AsyncGenerator<readonly Message[]> {
       const all = scope === "all"
         ? pagesOf(view, closed.signal)
-        : [{ ...window, messages: listed }];
+        : [{ ...window.omissions, messages: listed, scanned: window.scanned }];
       for await (const page of all) {
         if (bytes >= FILE_BYTES_MAX && page.messages.length > 0) {
-          warning = `it reached ${sizeLimit}. For all messages, use a command from Share`;
+          warnings.push(`it reached ${sizeLimit}. For all messages, use a command from Share`);
           break;
         }
-        if (page.unreadable.length > 0) warning = "some record batches are corrupt or too large";
-        if (page.trimmed?.length) warning = "some messages were deleted before they were read";
-        if (page.untested) warning = "some messages are too large for a condition";
-        if (page.undecoded && window.isFiltered) {
-          warning = "the search could not decode some messages";
-        }
+        omissions = omissionsOf([omissions, page]);
         yield page.messages;
         saved += page.messages.length;
         scanned += page.scanned;
@@ -74,7 +71,9 @@ export function DownloadDialog({ display, onClose, partitionCount, view, window 
     await write(pages(), { append, display, partitionCount });
     if (closed.signal.aborted) return;
     saveFile(`${view.topic}.${extension}`, parts);
-    if (warning !== "") throw new Error(`The file is incomplete, because ${warning}.`);
+    // Without a filter, the file has the bytes of an undecoded message.
+    warnings.unshift(...omissionTexts({ ...omissions, ...!window.isFiltered && { undecoded: 0 } }));
+    if (warnings.length > 0) throw new Error(`The file is incomplete: ${warnings.join("; ")}.`);
     onClose();
   };
   const hasStart = view.start.at === "offset" || view.start.at === "time";

@@ -6,8 +6,9 @@
 
 import { useEffect, useState } from "preact/hooks";
 import { Backoff } from "../../world/backoff.ts";
-import { apiPath, asRequestError, type Message, type MessagePage, request } from "../api/mod.ts";
+import { apiPath, asRequestError, type Message, request } from "../api/mod.ts";
 import { filterQuery, type MessageWindow, offsetsBetween, type View } from "./message_window.ts";
+import { type Omissions, omissionsOf } from "./omissions.ts";
 
 /** Messages are batched for this interval, so that the list renders only a few times per second. */
 const BATCH_INTERVAL_MS = 200;
@@ -40,7 +41,7 @@ export class LiveFeed {
   #source: EventSource;
   readonly #closed = new AbortController();
   #buffer: Message[] = [];
-  #trimmed: MessagePage["trimmed"] = [];
+  #omissions: Omissions = omissionsOf([]);
   /** Page cursors before and after the buffered events. */
   #before = "";
   #after = "";
@@ -98,7 +99,11 @@ export class LiveFeed {
       this.#advanceTo(lastEventId);
     };
     source.addEventListener("trimmed", ({ data, lastEventId }) => {
-      this.#trimmed.push(JSON.parse(data));
+      this.#omissions.trimmed.push(JSON.parse(data));
+      this.#advanceTo(lastEventId);
+    });
+    source.addEventListener("untested", ({ data, lastEventId }) => {
+      this.#omissions[JSON.parse(data).isUndecoded ? "undecoded" : "untested"]++;
       this.#advanceTo(lastEventId);
     });
     return source;
@@ -116,11 +121,10 @@ export class LiveFeed {
     globalThis.clearTimeout(this.#flushTimer);
     this.#flushTimer = 0;
     const messages = this.#buffer;
-    const trimmed = this.#trimmed;
-    if (messages.length + trimmed.length === 0 && this.#before === this.#after) return;
+    if (messages.length === 0 && this.#before === this.#after) return;
+    const page = { ...this.#omissions, messages, before: this.#before, after: this.#after };
     this.#buffer = [];
-    this.#trimmed = [];
-    const page = { messages, unreadable: [], trimmed, before: this.#before, after: this.#after };
+    this.#omissions = omissionsOf([]);
     if (this.#window.add("newer", page, page.before)) {
       this.#window.scanned += offsetsBetween(page.before, page.after);
       this.#before = page.after;

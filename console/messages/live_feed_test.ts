@@ -25,6 +25,7 @@ class SlowNode {
       messages: Array.from({ length: to - from }, (_, index) => messageAt(from + index)),
       unreadable: [],
       trimmed: [],
+      behindTransaction: [],
       before: `0:${forward ?? from}@id`,
       after: `0:${forward === null ? start : to}@id`,
       isEnd: forward === null ? from === 0 : to === this.end,

@@ -15,6 +15,7 @@ import {
   request,
   type RequestError,
 } from "../api/mod.ts";
+import { type Omissions, omissionsOf } from "./omissions.ts";
 
 /** Maximum number of messages in the window. A single page may exceed it. */
 const MESSAGES_MAX = 5000;
@@ -59,8 +60,8 @@ export interface View {
 /** The end of the window at which messages are added. */
 export type Direction = "older" | "newer";
 
-/** The messages between two page cursors. */
-export type Page = Pick<MessagePage, "messages" | "unreadable" | "trimmed" | "before" | "after">;
+/** The messages between two page cursors, and what is missing among them. */
+export type Page = Omit<MessagePage, "isEnd" | "scanned">;
 
 /** Requests one page from the API. */
 type ReadPage = (path: string, options: { signal: AbortSignal }) => Promise<MessagePage>;
@@ -72,10 +73,6 @@ type ReadPage = (path: string, options: { signal: AbortSignal }) => Promise<Mess
 export class MessageWindow {
   /** Ordered by timestamp. */
   messages: readonly Message[] = [];
-  /** Offset ranges in the window that the node could not decode. */
-  unreadable: MessagePage["unreadable"] = [];
-  /** Offset ranges in the window that were deleted before they were loaded. */
-  trimmed: MessagePage["trimmed"] = [];
   /**
    * Virtual index of the first message. Prepending messages decreases it, and evicting old ones
    * increases it.
@@ -89,10 +86,6 @@ export class MessageWindow {
   hasNew = false;
   /** Number of messages that the node has scanned for this view. */
   scanned = 0;
-  /** Number of those whose schema it could not apply. */
-  undecoded = 0;
-  /** Number of messages whose JSON was too large for a condition. */
-  untested = 0;
   /** Error of the last request. It blocks loading until {@link retry} is called. */
   error: RequestError | null = null;
   /** Whether the user stopped the search. It blocks loading until {@link retry} is called. */
@@ -104,6 +97,8 @@ export class MessageWindow {
   #requests = new AbortController();
   #pages: Page[] = [];
   #retryDirection: Direction = "older";
+  /** What open transactions hid when a request last reached the end of the topic. */
+  #behindTransaction: Omissions["behindTransaction"] = [];
 
   /** @param onChange Called when a public field changes. */
   constructor(view: View, onChange: () => void, read: ReadPage = request) {
@@ -116,6 +111,18 @@ export class MessageWindow {
   get isFiltered(): boolean {
     const { fields, filter, headers, key, since, until } = this.#view;
     return [fields, filter, headers, key, since, until].some(({ length }) => length > 0);
+  }
+
+  /** What is missing from {@link messages}. */
+  get omissions(): Omissions {
+    const ends = offsetsOf(this.after ?? "");
+    return {
+      ...omissionsOf(this.#pages),
+      // The live feed passes a range when its transaction has ended.
+      behindTransaction: this.#behindTransaction.filter(({ firstOffset, partition }) =>
+        ends.get(partition)! <= firstOffset
+      ),
+    };
   }
 
   /** Page cursor after the last message, or `null` before the first load. */
@@ -154,8 +161,8 @@ export class MessageWindow {
         if (!this.add(direction, page, from)) break;
         found += page.messages.length;
         this.scanned += page.scanned;
-        this.undecoded += page.undecoded ?? 0;
-        this.untested += page.untested ?? 0;
+        const isAtTopicEnd = direction === "newer" ? page.isEnd : from === null;
+        if (isAtTopicEnd) this.#behindTransaction = page.behindTransaction;
         if (page.isEnd) this.ended.add(direction);
         if (page.isEnd || !this.isFiltered) break;
       }
@@ -203,8 +210,8 @@ export class MessageWindow {
     // its earlier value for that, not with `page.before`, which also differs if the topic has
     // merely gained partitions.
     if (page === null || after !== this.after) return;
-    if (page.messages.length === 0 && !page.trimmed?.length) return;
-    this.hasNew = true;
+    this.hasNew = page.messages.length > 0 || page.trimmed.length > 0;
+    if (page.isEnd && !this.hasNew) this.#behindTransaction = page.behindTransaction;
     this.#onChange();
   }
 
@@ -245,8 +252,6 @@ export class MessageWindow {
     }
     while (this.#pages.length > 1 && this.#isTooLarge()) this.#evictOpposite(direction);
     this.messages = this.#pages.flatMap(({ messages }) => messages);
-    this.unreadable = this.#pages.flatMap(({ unreadable }) => unreadable);
-    this.trimmed = this.#pages.flatMap(({ trimmed }) => trimmed);
     this.#onChange();
     return true;
   }

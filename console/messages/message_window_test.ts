@@ -34,6 +34,7 @@ class FakeTopic {
       messages: offsets.filter(this.fits).map(messageAt),
       unreadable: [],
       trimmed: [],
+      behindTransaction: [],
       before: `${from}`,
       after: `${end}`,
       isEnd: start === null ? from === 0 : end === this.count,
@@ -147,5 +148,5 @@ Deno.test("MessageWindow offers and lists a range that was deleted before it was
   await window.checkForNew();
   assert.ok(window.hasNew);
   await window.loadNew();
-  assert.deepEqual(window.trimmed, trimmed);
+  assert.deepEqual(window.omissions.trimmed, trimmed);
 });

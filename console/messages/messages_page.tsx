@@ -31,6 +31,7 @@ import { useLiveFeed } from "./live_feed.ts";
 import { MessageDetails } from "./message_details.tsx";
 import { MessageList } from "./message_list.tsx";
 import { MessageWindow, offsetsBetween, type View } from "./message_window.ts";
+import { omissionTexts } from "./omissions.ts";
 import { ProduceDialog } from "./produce_dialog.tsx";
 import { ShareDialog } from "./share_dialog.tsx";
 import { Toolbar } from "./toolbar.tsx";
@@ -44,9 +45,6 @@ const ABSENCE_MS_MAX = 60_000;
 
 /** Number of messages by which a live list may lag. */
 const LIVE_LAG_MAX = 1000;
-
-/** Maximum number of unreadable or deleted offset ranges that are listed. */
-const SKIPPED_RANGES_MAX = 5;
 
 /** Shows the toolbar, the message list and the detail pane. */
 export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
@@ -385,7 +383,7 @@ function NoMessages(
   if (window.isStopped) {
     return (
       <Empty title="Search stopped">
-        <p>{count(scanned)} messages scanned, no matches yet.</p>
+        <p>{counted(scanned, "message")} scanned, no matches yet.</p>
       </Empty>
     );
   }
@@ -396,16 +394,25 @@ function NoMessages(
     return (
       <Empty title="Searching …">
         <progress max={total ?? scanned} value={scanned} aria-label="Messages scanned" />
-        <p>{count(scanned)} messages scanned, no matches yet.</p>
+        <p>{counted(scanned, "message")} scanned, no matches yet.</p>
         <p>A time range makes a search faster.</p>
       </Empty>
     );
   }
   if (isLive) return <Empty title="Waiting for messages">They appear here as they arrive.</Empty>;
+  if (omissionTexts(window.omissions).length > 0) {
+    return (
+      <Empty title={isFiltered ? "The search is incomplete" : "The list is incomplete"}>
+        <p>
+          Nothing was found in the messages that could be read. The line below lists the others.
+        </p>
+      </Empty>
+    );
+  }
   if (window.isFiltered) {
     return (
       <Empty title="No matching messages">
-        <p>{count(window.scanned)} messages scanned. Remove a filter, or change the start.</p>
+        <p>{counted(scanned, "message")} scanned. Remove a filter, or change the start.</p>
       </Empty>
     );
   }
@@ -413,25 +420,6 @@ function NoMessages(
     <Empty title="No messages here">
       <p>No messages were produced in this range, or retention has deleted them.</p>
     </Empty>
-  );
-}
-
-/** Lists offset ranges that are missing from the list, and says why. */
-function Skipped({ ranges, reason, title }: {
-  ranges: MessageWindow["unreadable"];
-  reason: string;
-  title: string;
-}): JSX.Element {
-  const all = ranges.reduce((sum, range) => sum + range.lastOffset - range.firstOffset + 1, 0);
-  const names = ranges.slice(0, SKIPPED_RANGES_MAX).map(({ firstOffset, lastOffset, partition }) =>
-    `${partition}/${firstOffset}${lastOffset > firstOffset ? `–${lastOffset}` : ""}`
-  );
-  const more = ranges.length > SKIPPED_RANGES_MAX ? " …" : "";
-  return (
-    <span title={title}>
-      {counted(all, "message")} {reason} (partition/offset {names.join(", ")}
-      {more})
-    </span>
   );
 }
 
@@ -443,7 +431,7 @@ function Status(
     isReconnecting: boolean;
   },
 ): JSX.Element {
-  const { error, isFiltered, loading, messages, scanned, trimmed, unreadable } = window;
+  const { error, isFiltered, loading, messages, omissions, scanned } = window;
   // The stream of a node that hangs stays open.
   const isUnreachable = useStaleness()?.error.code === "unreachable";
   if (error !== null && messages.length > 0) {
@@ -467,26 +455,11 @@ function Status(
       {isLive &&
         (isReconnecting || isUnreachable ? "Reconnecting …" : <span class="is-live">Live</span>)}
       {isFiltered
-        ? <span>{count(messages.length)} found in {count(scanned)} messages</span>
+        ? <span>{count(messages.length)} found in {counted(scanned, "message")}</span>
         : window.after !== null && <span>{counted(messages.length, "message")} shown</span>}
       {isFiltered && messages.length > 0 && loading.size === 0 && !window.isStopped &&
         window.ended.size < 2 && <span>Scroll for more</span>}
-      {window.undecoded > 0 && <span>{count(window.undecoded)} could not be decoded</span>}
-      {window.untested > 0 && <span>{count(window.untested)} too large for a condition</span>}
-      {unreadable.length > 0 && (
-        <Skipped
-          ranges={unreadable}
-          reason="can't be shown"
-          title="Their record batch is corrupt, or too large after decompression. Check for a faulty producer."
-        />
-      )}
-      {trimmed.length > 0 && (
-        <Skipped
-          ranges={trimmed.map((range) => ({ ...range, lastOffset: range.logStartOffset - 1 }))}
-          reason="deleted before loading"
-          title="Retention or a trim deleted them before this list reached them."
-        />
-      )}
+      {omissionTexts(omissions).map((text) => <span key={text}>{text}</span>)}
       {isFiltered && (loading.size > 0 || window.isStopped) && (
         <button
           type="button"

@@ -12,7 +12,13 @@ import type { Locator } from "../tools/playwright.ts";
 import { readOwnerToken } from "../../cli/common/mod.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import type { Message, MessagePage } from "../../server/protocols/http/api.ts";
-import { type RunningCluster, stepsOf, walrus, withCluster } from "../cluster/mod.ts";
+import {
+  openTransaction,
+  type RunningCluster,
+  stepsOf,
+  walrus,
+  withCluster,
+} from "../cluster/mod.ts";
 import { LONG_TIMEOUT } from "../helpers/client/mod.ts";
 import { inFolder } from "../helpers/world/mod.ts";
 import { usersBy } from "../helpers/users.ts";
@@ -387,6 +393,40 @@ async function useMessages(
     await row("kept").waitFor();
     await page.getByText("3 messages deleted before loading (partition/offset 0/1–3)").waitFor();
     // The next step continues on that page.
+    await page.goto(previousUrl);
+  });
+
+  await step("says what an open transaction hides from a search and a download", async () => {
+    const previousUrl = page.url();
+    await client.register("pending");
+    await client.put("pending", "before");
+    await openTransaction(Number(clientAddress.split(":")[1]), { id: "etl", topic: "pending" });
+    await client.put("pending", "needle");
+    const hidden = "2 messages behind an open transaction (partition/offset 0/1–2)";
+    for (const from of ["", "oldest"]) {
+      await open(`pending?filter=needle&from=${from}`);
+      await page.getByText("The search is incomplete").waitFor();
+      await page.getByText(hidden).waitFor();
+    }
+    await button("Download", result).click();
+    await download(button("Download", dialog));
+    await dialog.getByText(`The file is incomplete: ${hidden}`).waitFor();
+    await page.keyboard.press("Escape");
+    // The producer's next transaction aborts this one.
+    await openTransaction(Number(clientAddress.split(":")[1]), { id: "etl", topic: "logs" });
+    await button("New messages").click();
+    await row("needle").waitFor();
+    await page.getByText(hidden).waitFor({ state: "detached" });
+    await page.goto(previousUrl);
+  });
+
+  await step("counts the live messages that are too large for a condition", async () => {
+    const previousUrl = page.url();
+    await client.register("wide");
+    await open("wide?field=a%3D1&live=1");
+    await page.getByText("Waiting for messages").waitFor();
+    await client.put("wide", JSON.stringify({ a: 1, b: Array(150_000).fill(0) }));
+    await page.getByText("1 message too large for a condition").waitFor();
     await page.goto(previousUrl);
   });
 

@@ -78,7 +78,7 @@ async function* eventsOf(
       if (found) out.ascii(idLine()).ascii("data: ").bytes(found).ascii("\n\n");
       else if (trimmed || isUntested || isUndecoded) {
         out.ascii(`event: ${trimmed ? "trimmed" : "untested"}\n${idLine()}data: `)
-          .json(trimmed ?? { partition, offset }).ascii("\n\n");
+          .json(trimmed ?? { partition, offset, isUndecoded }).ascii("\n\n");
       }
       messageBytes += read.sizeBytes;
       read = Math.max(out.length, messageBytes) < CHUNK_BYTES ? reader.maybeNext() : null;

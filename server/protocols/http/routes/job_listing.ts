@@ -76,7 +76,7 @@ export const JobPage = z.object({
   unscanned: z.array(z.object({ partition: count, firstOffset: count, endOffset: count })).describe(
     "The offsets that remain after this page. With `isEnd`, an open transaction hides them",
   ),
-  ...MessagePage.omit({ messages: true, before: true }).shape,
+  ...MessagePage.omit({ messages: true, before: true, behindTransaction: true }).shape,
 }).openapi("JobPage");
 export type JobPage = z.infer<typeof JobPage>;
 

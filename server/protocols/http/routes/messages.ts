@@ -8,6 +8,7 @@ import { z } from "@hono/zod-openapi";
 import { appendMessages, type TopicDescription } from "../../../broker/mod.ts";
 import type { Clock } from "../../../../world/mod.ts";
 import { READ_BYTES_MAX } from "../../../common/mod.ts";
+import { partitionName } from "../../../metadata/mod.ts";
 import { appendDepsOf, appendLines } from "../common/appends.ts";
 import { liveEvents } from "../common/live.ts";
 import { MessageWriter, objectWithList } from "../common/message_writer.ts";
@@ -77,6 +78,10 @@ export const MessagePage = z.object({
     "Ranges that this page skipped because retention or a trim had deleted them. " +
       "Always empty when reading backward",
   ),
+  behindTransaction: z.array(z.object({ partition: count, firstOffset: count, lastOffset: count }))
+    .describe(
+      "Ranges that an open transaction hides. Only a page at the end of the topic lists them",
+    ),
   after: z.string().describe("Cursor for the next page. Pass it as `after`"),
   before: z.string().describe("Cursor for the previous page. Pass it as `before`"),
   isEnd: z.boolean().describe("Whether there are currently no more messages in this direction"),
@@ -177,7 +182,10 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     const isBackward = after === undefined && offset === undefined && time === undefined;
     const reading = await beginReading(call, { query, isBackward, aheadBytesMax: () => bytesMax });
     call.responseHeaders["content-type"] = JSON_TYPE;
-    return await readPage(reading, { bytesMax, clock: client.clock, closed, count: query.limit });
+    return await readPage(reading, {
+      call,
+      limits: { bytesMax, clock: client.clock, closed, count: query.limit },
+    });
   }),
 
   route("GET /v1/topics/{topic}/messages/live", {
@@ -187,7 +195,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       "Server-sent events, each with one `Message`. The event id is a cursor, from which browsers " +
       "resume when they reconnect. By default, the stream starts at the end of the topic. " +
       "If messages are deleted before they are sent, an event named `trimmed` has their `TrimmedRange`. " +
-      "An event named `untested` has the `partition` and `offset` of a message that the filter could not test.",
+      "An event named `untested` has the `partition` and `offset` of a message that the filter could not test, " +
+      "and `isUndecoded` if its schema was the reason.",
     params: TopicPath,
     query: LiveQuery,
     headers: z.object({ "last-event-id": pageCursor.optional() }),
@@ -300,6 +309,8 @@ interface Reading {
 
 type ReadCall = RouteCall & { params: { topic: string }; query: Pick<LiveQuery, "decode"> };
 
+type PageCall = RouteCall & { query: Pick<MessagesQuery, "before" | "endOffset"> };
+
 interface ReadOptions {
   readonly aheadBytesMax: () => number;
   readonly isBackward: boolean;
@@ -410,7 +421,10 @@ export async function scanPage(
 }
 
 /** Returns the JSON of a {@link MessagePage}. */
-async function readPage(reading: Reading, limits: PageLimits): Promise<Uint8Array> {
+async function readPage(
+  reading: Reading,
+  { call, limits }: { call: PageCall; limits: PageLimits },
+): Promise<Uint8Array> {
   const { isBackward, reader, selection, topic: { topicId } } = reading;
   const { isEnd, messages, scanned, trimmed, undecoded, unreadable, untested } = await scanPage(
     reading,
@@ -418,9 +432,11 @@ async function readPage(reading: Reading, limits: PageLimits): Promise<Uint8Arra
   );
   const start = formatPageCursor(selection, topicId);
   const end = formatPageCursor({ ...selection, places: reader.places }, topicId);
+  const isAtTopicEnd = isBackward ? call.query.before === undefined : isEnd;
   const rest: Omit<MessagePage, "messages"> = {
     unreadable: isBackward ? unreadable.reverse() : unreadable,
     trimmed,
+    behindTransaction: isAtTopicEnd ? await rangesBehindTransactions(call, reading) : [],
     after: isBackward ? start : end,
     before: isBackward ? end : start,
     isEnd,
@@ -429,4 +445,17 @@ async function readPage(reading: Reading, limits: PageLimits): Promise<Uint8Arra
     ...untested > 0 && { untested },
   };
   return objectWithList("messages", isBackward ? messages.reverse() : messages, rest);
+}
+
+/** Returns the offsets from the last stable offset to the high watermark of each partition. */
+async function rangesBehindTransactions(
+  { broker, query: { endOffset = Infinity } }: PageCall,
+  { selection, topic: { name, topicId } }: Reading,
+): Promise<MessagePage["behindTransaction"]> {
+  const ranges = await Promise.all([...selection.places.keys()].map(async (partition) => {
+    const offsets = await broker.listOffsets(partitionName(name, partition), topicId);
+    const lastOffset = Math.min(offsets.highWatermark, endOffset) - 1;
+    return { partition, firstOffset: offsets.lastStableOffset, lastOffset };
+  }));
+  return ranges.filter(({ firstOffset, lastOffset }) => firstOffset <= lastOffset);
 }
