@@ -155,7 +155,11 @@ export class MessageWindow {
       for (let found = 0, requests = 1; found < PAGE_MESSAGES; requests++) {
         const scanMs = SCAN_TIME.ceilingMs(requests);
         const from = this.#cursorAt(direction);
-        const page = await this.#read(this.#pathOf(direction, { scanMs }), { signal });
+        const { start } = this.#view;
+        const cursor = from === null && start.at === "time"
+          ? await this.#seek(start.time, signal)
+          : from;
+        const page = await this.#read(this.#pathOf(direction, { cursor, scanMs }), { signal });
         if (signal.aborted) return;
         // The list asks again if it still needs a page.
         if (!this.add(direction, page, from)) break;
@@ -175,9 +179,39 @@ export class MessageWindow {
     this.#onChange();
   }
 
-  #pathOf(direction: Direction, limits: { limit?: number; scanMs?: number }): string {
+  /**
+   * Returns the page cursor at which a time begins.
+   *
+   * The API starts each partition at its first message at or after the time. If that one is dated
+   * five hours ahead, any number of older messages follow it. So this method reads a page without
+   * the older messages, and starts each partition at its first one that isn't newer than the page's
+   * last. The message with the future timestamp then stays above the start.
+   */
+  async #seek(time: string, signal: AbortSignal): Promise<string> {
+    const { partition, topic } = this.#view;
+    const query = { partition: partition ?? undefined, time, since: time, limit: PAGE_MESSAGES };
+    const messages: Message[] = [];
+    let after = "";
+    for (let isSkipping = true; isSkipping && messages.length < PAGE_MESSAGES;) {
+      const path = apiPath(["topics", topic, "messages"], { ...query, after });
+      const page = await this.#read(path, { signal });
+      messages.push(...page.messages);
+      after = page.after;
+      isSkipping = !page.isEnd && (page.scanned > page.messages.length || messages.length === 0);
+    }
+    const lastMs = Date.parse(messages.at(-1)?.timestamp ?? "");
+    const inOrder = messages.filter(({ timestamp }) => !(Date.parse(timestamp ?? "") > lastMs));
+    return after.replace(CURSOR_ENTRY, (entry, at) => {
+      const first = inOrder.find((message) => message.partition === +at);
+      return first === undefined ? entry : `${at}:${first.offset}`;
+    });
+  }
+
+  #pathOf(
+    direction: Direction,
+    { cursor, ...limits }: { cursor: string | null; limit?: number; scanMs?: number },
+  ): string {
     const { partition, since, topic, until } = this.#view;
-    const cursor = this.#cursorAt(direction);
     const query: Query = {
       limit: PAGE_MESSAGES,
       ...limits,
@@ -203,7 +237,7 @@ export class MessageWindow {
     if (this.isStopped || this.hasNew || !this.ended.has("newer") || this.after === null) return;
     const { signal } = this.#requests;
     const { after } = this;
-    const page = await this.#read(this.#pathOf("newer", { limit: 1 }), {
+    const page = await this.#read(this.#pathOf("newer", { cursor: after, limit: 1 }), {
       signal,
     }).catch(() => null);
     // Ignore the response if newer messages were loaded during the request. Compare `after` with
@@ -325,9 +359,11 @@ export function filterQuery({ fields, filter, headers, key }: Omit<View, "topic"
 /** Returns the API's parameters for reading an entire view forward. */
 export function firstPageQuery(view: View): Query {
   const { partition, since, start, until } = view;
+  // Older timestamps may follow the first message of a start time.
+  const isStartLater = start.at === "time" && !(Date.parse(since) > Date.parse(start.time));
   return {
     ...filterQuery(view),
-    since,
+    since: isStartLater ? start.time : since,
     until,
     partition: partition ?? undefined,
     ...startQuery(start.at === "newest" ? { at: "oldest" } : start),

@@ -430,6 +430,32 @@ async function useMessages(
     await page.goto(previousUrl);
   });
 
+  await step("lists and saves each partition despite late and future timestamps", async () => {
+    const previousUrl = page.url();
+    await client.createTopic("skewed", { partitions: 3 });
+    const ids = Array.from({ length: 6000 }, (_, id) => id);
+    const secondOf = (id: number) => id === 1501 ? id + 5 * 3600 : id % 100 === 99 ? id - 3600 : id;
+    for (const partition of [0, 1, 2]) {
+      await client.produce(
+        `skewed/${partition}`,
+        ids.filter((id) => id % 3 === partition)
+          .map((id) => ({ value: `#${id}.`, timestampMs: FIRST_MS + 1000 * secondOf(id) })),
+      );
+    }
+    await open("skewed");
+    for (const id of [5996, 5997, 5998]) await row(`#${id}.`).waitFor();
+    await open(`skewed?from=${new Date(FIRST_MS + 4_650_000).toISOString()}`);
+    for (const id of [4650, 4651, 4652]) await row(`#${id}.`).waitFor();
+    await button("Download", result).click();
+    await dialog.getByRole("combobox").selectOption("all");
+    const lines = parseLines<{ text: string }>(await download(button("Download", dialog)));
+    assert.deepEqual(
+      lines.map(({ text }) => parseInt(text.slice(1))).sort((a, b) => a - b),
+      ids.filter((id) => secondOf(id) >= 4650),
+    );
+    await page.goto(previousUrl);
+  });
+
   await step("copies commands that log in and quote a hostile message", async () => {
     await usersBy(client).setPassword("carol", PASSWORD);
     await usersBy(client).grant(
