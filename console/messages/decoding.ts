@@ -95,6 +95,18 @@ export function decode(
   return { format, text: DECODERS[format].decode(bytes)! };
 }
 
+/**
+ * Returns all bytes in the chosen format if they can have it, and otherwise as text or hex. Unlike
+ * {@link decode}, it guesses no number or UUID.
+ */
+export function fullText(bytes: Bytes, chosen: Format | null): string {
+  const { format, text } = decode(bytes, chosen);
+  const isPreview = format === "Hex" || format === "Schema";
+  if (format === chosen && !isPreview) return text;
+  const isText = format !== chosen && typeof bytes === "string" && DECODERS.Text.isLikely(bytes);
+  return isText ? bytes : `0x${firstBytes(bytes, Infinity).toHex()}`;
+}
+
 /** Returns a one-line preview of the first `length` characters. */
 export function preview(
   bytes: Bytes,

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { isUtf8 } from "node:buffer";
 import type { Bytes } from "../api/mod.ts";
-import { literalOf, preview } from "./decoding.ts";
+import { fullText, literalOf, preview } from "./decoding.ts";
 
 function bytesOf(hex: string): Bytes {
   const bytes = Uint8Array.fromHex(hex);
@@ -29,4 +29,12 @@ Deno.test("preview() detects the format, and literalOf() returns the text to sea
 Deno.test("preview() uses the chosen format only for bytes that can have it", () => {
   assert.equal(preview(bytesOf("3ff8000000000000"), 100, { format: "Float" }), "1.5");
   assert.equal(preview("tea", 100, { format: "Float" }), "tea");
+});
+
+Deno.test("fullText() returns a number only if the user has chosen that format", () => {
+  assert.equal(fullText("\x1b[31mred", null), "\x1b[31mred");
+  assert.equal(fullText(bytesOf("000000000000002a"), null), "0x000000000000002a");
+  assert.equal(fullText(bytesOf("000000000000002a"), "Integer"), "42");
+  assert.equal(fullText("tea", "Integer"), "tea");
+  assert.equal(fullText("tea", "Hex"), "0x746561");
 });

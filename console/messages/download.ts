@@ -8,19 +8,11 @@ import { writeXlsxStream } from "hucre/xlsx";
 import { writeJsonLine } from "../../client/common/json_line_writer.ts";
 import { messageOfJson } from "../../client/common/received_message.ts";
 import { OutputBuffer } from "../../world/output_buffer.ts";
-import {
-  apiPath,
-  type Bytes,
-  type Message,
-  type MessagePage,
-  request,
-  type TopicOffsets,
-} from "../api/mod.ts";
+import { apiPath, type Message, type MessagePage, request, type TopicOffsets } from "../api/mod.ts";
 import { count } from "../ui/format.ts";
 import { cellsOf, type Display } from "./columns.ts";
-import { decode, type Format, shown } from "./decoding.ts";
+import { fullText, shown } from "./decoding.ts";
 import { firstPageQuery, type View } from "./message_window.ts";
-import { firstBytes } from "./values.ts";
 
 /** Time for which the browser can still read a saved file, in milliseconds. */
 const SAVE_MS = 60_000;
@@ -175,14 +167,6 @@ function rowOf(message: Message, { columns, keyAs, valueAs }: Display): string[]
     fullText(shown(message, "value", valueAs) ?? "", valueAs),
     value === null ? "yes" : "",
   ];
-}
-
-/** Like `decode()`, but doesn't shorten binary data. */
-export function fullText(bytes: Bytes, preferred: Format | null): string {
-  const { format, text } = decode(bytes, preferred);
-  return format === "Hex" || format === "Schema"
-    ? `0x${firstBytes(bytes, Infinity).toHex()}`
-    : text;
 }
 
 function csvLine(cells: readonly string[]): string {

@@ -27,11 +27,12 @@ import {
   escapeControls,
   type Format,
   formatsOf,
+  fullText,
   isBinary,
   literalOf,
   preview,
 } from "./decoding.ts";
-import { fullText, saveFile } from "./download.ts";
+import { saveFile } from "./download.ts";
 import { CONDITION_CHARACTERS_MAX } from "./filters.tsx";
 import { JsonTree } from "./json_tree.tsx";
 import type { View } from "./message_window.ts";
