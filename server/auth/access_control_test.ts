@@ -234,6 +234,23 @@ Deno.test("The owner token bypasses login throttling for its host", async () => 
   assert.deepEqual([owner.user, waiting.user], [LOCAL_OWNER, null]);
 });
 
+Deno.test("Only a session that a node has seen survives the creation of the secret", async () => {
+  const nowMs = 1e12;
+  const world = new World({ passwords: ["sesame"] });
+  const owner = world.open();
+  await owner.logInWith(bytes("sesame"));
+  const seen = await owner.issueToken(bytes("sesame"), nowMs + 5000);
+  const unseen = await owner.issueToken(bytes("sesame"), nowMs + 9000);
+  const userOf = async (token: string) => {
+    const access = world.open();
+    await access.resume(token, nowMs);
+    return access.user;
+  };
+  await userOf(seen);
+  world.state.users.secret = bytes("from the first user");
+  assert.deepEqual([await userOf(seen), await userOf(unseen)], [CLUSTER_OWNER, null]);
+});
+
 Deno.test("The owner token grants access only from the node's own host", async () => {
   const nowMs = 1e12;
   const first = new World();

@@ -11,6 +11,10 @@
  * - The holder cannot change the expiry or the name. It also cannot brute-force the password
  *   offline, because the signed message includes a cluster-wide secret.
  *
+ * That secret is empty until the first user is created, but the cluster password can log in before.
+ * A node keeps accepting those tokens if it has already seen them. ⛔ It must not accept just any
+ * token without the secret, because anyone can compute one for a guessed password.
+ *
  * @module
  */
 
@@ -20,6 +24,9 @@ import { clientKeyOf, isProof, proofOf } from "./scram.ts";
 
 const BASE64_URL = { alphabet: "base64url", omitPadding: true } as const;
 const TOKEN = /^(\d{1,12})\.([\w-]{1,200})\.([\w-]{1,100})$/;
+/** Maximum number of tokens that stay valid when the secret is created. */
+const EARLY_TOKENS_MAX = 1000;
+
 /** Dependencies of {@link SessionTokens}. */
 export interface SessionTokensDeps {
   /** Returns the user's current credentials, or none if the user doesn't exist. */
@@ -31,6 +38,8 @@ export interface SessionTokensDeps {
 /** Issues and verifies session tokens for `AccessControl`. */
 export class SessionTokens {
   readonly #deps: SessionTokensDeps;
+  /** The valid tokens that this node saw while the secret was empty, oldest first. */
+  readonly #earlyTokens = new Set<string>();
 
   constructor(deps: SessionTokensDeps) {
     this.#deps = deps;
@@ -45,8 +54,9 @@ export class SessionTokens {
     const payload = `${endS}.${encodedName}`;
     for (const credential of await this.#deps.credentialsOf(name)) {
       const clientKey = await clientKeyOf(credential, password);
-      const proof = proofOf(credential, clientKey, this.#messageToSign(payload));
-      if (!isProof(credential, proof, this.#messageToSign(payload))) continue;
+      const message = messageToSign(payload, this.#deps.secret());
+      const proof = proofOf(credential, clientKey, message);
+      if (!isProof(credential, proof, message)) continue;
       return `${payload}.${proof.toBase64(BASE64_URL)}`;
     }
     throw new UnauthenticatedError("the password has changed: log in again");
@@ -64,19 +74,27 @@ export class SessionTokens {
     if (encodedProof === undefined || Number(end) * 1000 <= nowMs) return null;
     const name = new TextDecoder().decode(bytesOf(encodedName!));
     const proof = bytesOf(encodedProof);
-    const message = this.#messageToSign(`${end}.${encodedName}`);
+    const secret = this.#earlyTokens.has(token) ? new Uint8Array(0) : this.#deps.secret();
+    const message = messageToSign(`${end}.${encodedName}`, secret);
     const credentials = await this.#deps.credentialsOf(name);
     const credential = credentials.find((each) => isProof(each, proof, message));
-    return credential === undefined ? null : { name, endS: Number(end), credential };
+    if (credential === undefined) return null;
+    if (secret.length === 0) this.#addEarlyToken(token);
+    return { name, endS: Number(end), credential };
   }
 
-  /**
-   * Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for
-   * both uses.
-   */
-  #messageToSign(payload: string): string {
-    return `session ${payload} ${this.#deps.secret().toBase64()}`;
+  #addEarlyToken(token: string): void {
+    const tokens = this.#earlyTokens.add(token);
+    if (tokens.size > EARLY_TOKENS_MAX) tokens.delete(tokens.values().next().value!);
   }
+}
+
+/**
+ * Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for
+ * both uses.
+ */
+function messageToSign(payload: string, secret: Uint8Array): string {
+  return `session ${payload} ${secret.toBase64()}`;
 }
 
 /** Decodes Base64url. Malformed input yields an empty array, which matches no name or proof. */
