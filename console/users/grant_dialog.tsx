@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { useContext, useRef, useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import {
   isUserName,
   otherLoginOf,
@@ -13,7 +13,7 @@ import {
   RESERVED_PRINCIPALS,
   USER_NAME_RULE,
 } from "../../server/common/acls.ts";
-import { apiPath, asRequestError, request, SessionContext } from "../api/mod.ts";
+import { type AclBinding, apiPath, asRequestError, request, SessionContext } from "../api/mod.ts";
 import { Dialog, Field, go, Input, linkTo, Notice, Select } from "../ui/mod.ts";
 import { aclEntryOf, checkAcl, COMMON_ACLS, TOPIC_OPERATIONS } from "./acls.ts";
 
@@ -26,8 +26,6 @@ export function GrantDialog({ onClose }: { onClose: () => void }): JSX.Element {
   const [password, setPassword] = useState("");
   const [preset, setPreset] = useState(PRESETS[0]!);
   const [topic, setTopic] = useState("");
-  /** The name of the user that this dialog has created. A retry may change its password. */
-  const created = useRef("");
   const operations = TOPIC_OPERATIONS[preset];
   const mayHavePassword = name === "" || isUserName(name);
   const hasPassword = mayHavePassword && password !== "";
@@ -40,28 +38,8 @@ export function GrantDialog({ onClose }: { onClose: () => void }): JSX.Element {
       throw new Error(`Nobody can log in as ${name}: ${USER_NAME_RULE}.`);
     }
     add.forEach(checkAcl);
-    if (hasPassword) {
-      // Without this header, the request would change the password of an existing user with this
-      // name.
-      const headers = created.current === name ? {} : { "if-none-match": "*" };
-      await request(apiPath(["users", name]), { method: "PUT", headers, body: { password } })
-        .catch((error) => {
-          const { message, status } = asRequestError(error);
-          if (status !== 409 && status !== 412) throw error;
-          throw new Error(
-            `No ACLs were granted: ${message}. To grant them to that user, clear the password.`,
-          );
-        });
-      created.current = name;
-    }
-    if (add.length > 0) {
-      await request(apiPath(["users", name, "acls"]), { method: "POST", body: { add } })
-        .catch((error) => {
-          if (created.current !== name) throw error;
-          const { message } = asRequestError(error);
-          throw new Error(`The user ${name} was created, but has no ACLs yet: ${message}`);
-        });
-    }
+    if (hasPassword) await addUser(name, { addAcls: add, password });
+    else await request(apiPath(["users", name, "acls"]), { method: "POST", body: { add } });
     go(linkTo(["users", name]));
   };
   const examples = [
@@ -97,4 +75,19 @@ export function GrantDialog({ onClose }: { onClose: () => void }): JSX.Element {
       {hasPassword && hasClientCa && <Notice isWarning>{PASSWORD_ENDS_CERTIFICATE}</Notice>}
     </Dialog>
   );
+}
+
+async function addUser(
+  name: string,
+  body: { addAcls: readonly AclBinding[]; password: string },
+): Promise<void> {
+  // Without this header, the request would change the password of an existing user with this name.
+  const headers = { "if-none-match": "*" };
+  await request(apiPath(["users", name]), { method: "PUT", headers, body }).catch((error) => {
+    const { code, message } = asRequestError(error);
+    if (code !== "changed") throw error;
+    throw new Error(
+      `No ACLs were granted: ${message}. To grant them to that user, clear the password.`,
+    );
+  });
 }

@@ -23,10 +23,12 @@ import {
   type UserReport,
 } from "../common/mod.ts";
 import {
+  ACL_NAME_RULE,
   aclKeyOf,
   basicAclsOf,
   type CommandOf,
   type Condition,
+  isValidAcl,
   type Metadata,
   newUserSecret,
   requireLocalAcls,
@@ -61,6 +63,8 @@ export interface UserChange {
    */
   readonly credentials?: readonly ScramCredential[];
   readonly quota?: Quota;
+  /** ACLs to grant in the same call, because the first user may end the caller's access. */
+  readonly addAcls?: readonly AclBinding[];
 }
 
 /** A change to the ACLs of a principal. */
@@ -160,8 +164,21 @@ export class UserAdmin implements UserApi {
 
   async put(
     name: string,
+    { addAcls: add = [], ...change }: UserChange,
+    options: Expecting & { mustBeNew?: boolean } = {},
+  ): Promise<UserReport> {
+    if (add.length === 0) return await this.#putAccount(name, change, options);
+    // These are two commands, so refuse before the first what would fail the second.
+    if (!add.every(isValidAcl)) throw new RejectedError(ACL_NAME_RULE);
+    requireLocalAcls(this.#deps.metadata.state, { user: name, add, remove: [] });
+    await this.#putAccount(name, change, options);
+    return await this.alterAcls(name, { add });
+  }
+
+  async #putAccount(
+    name: string,
     { credentials, password, quota }: UserChange,
-    { expected, mustBeNew = false }: Expecting & { mustBeNew?: boolean } = {},
+    { expected, mustBeNew = false }: Expecting & { mustBeNew?: boolean },
   ): Promise<UserReport> {
     // A name that has only ACLs or a quota has a version, but is no user yet. So the command itself
     // checks `mustBeNew`.

@@ -28,6 +28,20 @@ Deno.test("UserAdmin.put() adds a user that has only ACLs, if it must not exist"
   await assert.rejects(add("second"), ChangedError);
 });
 
+Deno.test("UserAdmin.put() grants ACLs only with the user, and creates none for an invalid ACL", async () => {
+  const { users } = memoryUsers(() => ({}));
+  const add = (name: string) =>
+    users.put(
+      "alice",
+      { password: "secret", addAcls: [{ ...READ_LOGS, name }] },
+      { mustBeNew: true },
+    );
+  await assert.rejects(add(""), /invalid ACL/);
+  await add("logs");
+  await assert.rejects(add("other"), /already exists/);
+  assert.deepEqual((await users.list()).map(({ acls }) => acls), [[READ_LOGS]]);
+});
+
 Deno.test("UserAdmin adds and removes a user when a lost response causes a retry", async () => {
   const { users } = memoryUsers(() => ({}), { isReplyLost: true });
   const add = (name: string) => users.put(name, { password: "secret" }, { mustBeNew: true });

@@ -19,7 +19,12 @@ export const USER_CALLS: CallTable<UserApi> = {
       name,
       change,
       options,
-    ) => [options?.mustBeNew ? "add user" : "alter user", name, userText(change)],
+    ) => ({
+      lines: [
+        [options?.mustBeNew ? "add user" : "alter user", name, userText(change)],
+        aclLine("grant", name, change.addAcls),
+      ],
+    }),
   },
   rotatePassword: {
     needs: (acls) => acls.superuser(),

@@ -76,6 +76,33 @@ Deno.test({
 });
 
 Deno.test({
+  name: `The console adds the first user with its rights, and stays logged in${WHY_SKIPPED}`,
+  ignore: BROWSER_PATH === null,
+  sanitizeOps: false,
+  sanitizeResources: false,
+  fn: () =>
+    inFolder(async (folder) => {
+      await Deno.writeTextFile(`${folder}/password`, "sesame");
+      const environment = { WALRUS_CLUSTER_PASSWORD_FILE: `${folder}/password` };
+      await withCluster(environment, ({ clientPorts: [port] }) =>
+        withBrowser(async (browser) => {
+          const page = await browser.open(`http://127.0.0.1:${port}/#/users`);
+          const dialog = page.getByRole("dialog");
+          await page.getByLabel("Password", { exact: true }).fill("sesame");
+          await page.keyboard.press("Enter");
+          await page.getByRole("button", { name: "Grant access" }).click();
+          await dialog.getByLabel("Name").fill("root");
+          await dialog.getByLabel("ACLs").selectOption("Superuser");
+          await dialog.getByLabel("Password").fill("secret");
+          await dialog.getByRole("button", { name: "Grant" }).click();
+          await page.getByRole("button", { name: "Revoke: alter the cluster" }).waitFor();
+          await page.reload();
+          await page.getByRole("button", { name: "Revoke: alter the cluster" }).waitFor();
+        }), { nodes: 1, access: { password: "sesame" } });
+    }),
+});
+
+Deno.test({
   name: `The console asks before a setting deletes messages${WHY_SKIPPED}`,
   ignore: BROWSER_PATH === null,
   sanitizeOps: false,

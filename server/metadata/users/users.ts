@@ -238,9 +238,7 @@ export class UserTable {
 
   #change({ add, remove, user }: CommandOf<"alterAcls">): string | null {
     if (!isPrincipal(user)) return PRINCIPAL_RULE;
-    if (!add.every(isValidAcl)) {
-      return `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
-    }
+    if (!add.every(isValidAcl)) return ACL_NAME_RULE;
     const before = this.acls.get(user) ?? [];
     const acls = this.#lastChanged?.list === before
       ? this.#lastChanged.byKey
@@ -258,6 +256,10 @@ export class UserTable {
     return null;
   }
 }
+
+/** The reason for which {@link isValidAcl} refuses an ACL. */
+export const ACL_NAME_RULE: string =
+  `invalid ACL resource name: expected 1 to ${RESOURCE_CHARS_MAX} characters, or none for the cluster`;
 
 /** Whether metadata accepts the ACL. */
 export function isValidAcl({ isPrefix, name, resource }: AclBinding): boolean {

@@ -60,6 +60,7 @@ const password = z.string().min(1).max(1000);
 const UserChange = changeOf({
   password: password.optional(),
   quota: Quota.optional(),
+  addAcls: z.array(AclBinding).max(1000).optional().describe("ACLs to grant to the user"),
 }).openapi("UserChange");
 
 /** ACLs to grant and revoke. */
@@ -103,8 +104,12 @@ export const USER_ROUTES: readonly Route[] = [
     headers: IfMatch.extend({ "if-none-match": z.literal("*").optional() }),
     json: UserChange,
     response: jsonOf(User, "The user"),
-  }, async ({ broker, headers, json: { password, quota }, params }) => {
-    const change = { ...(password && { password }), ...(quota && { quota }) };
+  }, async ({ broker, headers, json: { addAcls = [], password, quota }, params }) => {
+    const change = {
+      ...(password && { password }),
+      ...(quota && { quota }),
+      addAcls: addAcls.map(aclEntryOf),
+    };
     const mustBeNew = headers["if-none-match"] !== undefined;
     return userOf(
       await broker.users.put(params.name, change, { ...conditionOf(headers), mustBeNew }),
