@@ -25,6 +25,7 @@ import { BatchReader } from "./records.ts";
 import type { DecompressionBudget } from "./decompression_budget.ts";
 import { runSync, type Steps } from "../../world/mod.ts";
 import { decompressInSteps } from "./codecs.ts";
+import { hasContentInLaterMember, mayHaveSecondMember } from "./gzip_members.ts";
 import { hasLz4Checksums, lz4ContentBytesOf, requireStrictLz4Frame } from "./lz4_frame.ts";
 import { zstdFramesOf } from "./zstd_frames.ts";
 
@@ -101,7 +102,7 @@ export function* validateInSteps(
   const codec = codecOf(batch);
   try {
     const compressed = batch.subarray(BATCH_HEADER_BYTES);
-    const bytes = yield* decompressInSteps(codec, compressed, { allocate });
+    const bytes = yield* decompressInSteps(codec, compressed, { allocate, isStrict: true });
     if (codec === "lz4" && !hasLz4Checksums(compressed, bytes)) {
       throw new RecordBatchError("INVALID_RECORD", "A checksum of the LZ4 frame is wrong.");
     }
@@ -116,6 +117,9 @@ export function* validateInSteps(
         "INVALID_RECORD",
         `${text} Send one frame or member, with its true size.`,
       );
+    }
+    if (codec === "gzip" && hasContentInLaterMember(compressed, bytes.length)) {
+      throw new RecordBatchError("INVALID_RECORD", "The gzip data has several members. Send one.");
     }
     return yield* summarize(new BatchReader(batch, { bytes }), bytes.length);
   } catch (error) {
@@ -168,19 +172,14 @@ function* summarize(reader: BatchReader, lengthBytes: number): Steps<RecordSumma
  * Whether a compressed batch has a sign of a fault that only its decompression can confirm. Such a
  * batch is validated regardless of the budget:
  *
- * - gzip with a second member, which librdkafka would skip in silence. Other compressed data has
- *   the first bytes of a member once in 16 MB.
+ * - gzip with a second member, which librdkafka would skip in silence.
  * - LZ4 with a content size, which few clients write, and many check.
  */
 export function hasSuspectFrame(batch: Uint8Array): boolean {
   const codec = codecOf(batch);
   const compressed = batch.subarray(BATCH_HEADER_BYTES);
   if (codec === "lz4") return lz4ContentBytesOf(compressed) !== null;
-  if (codec !== "gzip") return false;
-  for (let at = compressed.indexOf(0x1f, 1); at >= 0; at = compressed.indexOf(0x1f, at + 1)) {
-    if (compressed[at + 1] === 0x8b && compressed[at + 2] === 8) return true;
-  }
-  return false;
+  return codec === "gzip" && mayHaveSecondMember(compressed);
 }
 
 /**

@@ -149,9 +149,44 @@ Deno.test("validateBatchRecords() rejects frames that stop Kafka's clients, also
 Deno.test("A gzip batch with two members is suspect, and invalid", () => {
   const records = recordsOf(new Uint8Array(100));
   const members = [records.subarray(0, 30), records.subarray(30)].map((part) => gzipSync(part));
-  const [one, two] = [gzipSync(records), concatBytes(members)].map((each) => packed("gzip", each));
-  assert.deepEqual([hasSuspectFrame(one!), codeFor(one!)], [false, null]);
-  assert.deepEqual([hasSuspectFrame(two!), codeFor(two!)], [true, "INVALID_RECORD"]);
+  const whole = gzipSync(records);
+  const one = packed("gzip", whole);
+  assert.deepEqual([hasSuspectFrame(one), codeFor(one)], [false, null]);
+  const emptyFirst = [gzipSync(""), whole];
+  const wholeLengthLast = [...members, Uint8Array.of(0), whole.subarray(-4)];
+  for (const parts of [members, emptyFirst, wholeLengthLast]) {
+    const frame = concatBytes(parts);
+    const batch = packed("gzip", frame);
+    assert.deepEqual([hasSuspectFrame(batch), codeFor(batch)], [true, "INVALID_RECORD"]);
+    assert.deepEqual(decompressRecords("gzip", frame), records, "a stored one stays readable");
+  }
+  const gzipValue = packed("gzip", gzipSync(recordsOf(whole), { level: 0 }));
+  assert.deepEqual([hasSuspectFrame(gzipValue), codeFor(gzipValue)], [true, null]);
+});
+
+Deno.test("An LZ4 block that breaks an end-of-block rule is invalid, but stays readable", () => {
+  const records = recordsOf(new Uint8Array(30));
+  const codeOf = ({ match, last }: { match: number; last: number }, ...more: number[]) => {
+    const first = records.subarray(0, -match - last);
+    const head = [0xf0 + match - 4, first.length - 15, ...first];
+    const block = [...head, 1, 0, last << 4, ...records.subarray(-last)];
+    const header = Uint8Array.fromHex("04224d18604082");
+    const frame = Uint8Array.of(...header, block.length, 0, 0, 0, ...block, ...more, 0, 0, 0, 0);
+    assert.deepEqual(decompressRecords("lz4", frame), records);
+    return codeFor(packed("lz4", frame));
+  };
+  assert.equal(codeOf({ match: 7, last: 5 }), null);
+  assert.equal(codeOf({ match: 8, last: 4 }), "INVALID_RECORD");
+  assert.equal(codeOf({ match: 6, last: 5 }), "INVALID_RECORD");
+  const emptyBlock = [1, 0, 0, 0, 0];
+  assert.equal(codeOf({ match: 7, last: 5 }, ...emptyBlock), "INVALID_RECORD");
+});
+
+Deno.test("validateBatchRecords() accepts the LZ4 blocks that Walrus writes", () => {
+  for (let length = 250; length < 300; length++) {
+    const frame = compressRecords("lz4", recordsOf(new Uint8Array(length)));
+    assert.equal(codeFor(packed("lz4", frame)), null, `${length} bytes`);
+  }
 });
 
 Deno.test("An LZ4 batch with a wrong content size is suspect, and invalid", () => {

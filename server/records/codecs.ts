@@ -42,20 +42,27 @@ export function decompressRecords(
  * lz4 and snappy take one step for each block. gzip and zstd take a single step.
  *
  * @param options.allocate Provides the memory for the blocks.
+ * @param options.isStrict Whether to refuse data at which Kafka's consumers stop. Readers accept
+ * it, because earlier releases have stored it.
  */
 export function* decompressInSteps(
   codec: Codec,
   compressed: Uint8Array,
-  options: { allocate?: ((lengthBytes: number) => Uint8Array) | undefined; bytesMax?: number },
+  options: {
+    allocate?: ((lengthBytes: number) => Uint8Array) | undefined;
+    bytesMax?: number;
+    isStrict?: boolean;
+  },
 ): Steps<Uint8Array> {
   const { allocate = (length) => new Uint8Array(length), bytesMax = DECOMPRESSED_BYTES_MAX } =
     options;
+  const { isStrict = false } = options;
   try {
     switch (codec) {
       case "none":
         return compressed;
       case "lz4":
-        return yield* decompressLz4Frame(compressed, bytesMax, allocate);
+        return yield* decompressLz4Frame(compressed, { allocate, bytesMax, isStrict });
       case "snappy":
         return yield* decompressSnappy(compressed, bytesMax, allocate);
       case "gzip":

@@ -141,7 +141,7 @@ export function hasLz4Checksums(compressed: Uint8Array, content: Uint8Array): bo
 }
 
 /** Returns XXH32 with seed 0, as a signed integer. */
-function xxHash32(bytes: Uint8Array): number {
+export function xxHash32(bytes: Uint8Array): number {
   const view = viewOf(bytes);
   const [p1, p2, p3, p4, p5] = XXHASH_PRIMES;
   const { imul } = Math;
@@ -185,8 +185,11 @@ export function decompressedLz4BytesMax(compressed: Uint8Array): number {
  */
 export function* decompressLz4Frame(
   compressed: Uint8Array,
-  bytesMax: number,
-  allocate: (lengthBytes: number) => Uint8Array,
+  { allocate, bytesMax, isStrict }: {
+    allocate: (lengthBytes: number) => Uint8Array;
+    bytesMax: number;
+    isStrict: boolean;
+  },
 ): Steps<Uint8Array> {
   requireIndependentBlocks(compressed);
   const blocks = blocksOf(compressed);
@@ -197,7 +200,7 @@ export function* decompressLz4Frame(
     // An oversized block doesn't fit into the view, so both branches throw.
     const target = decompressed.subarray(at, at + bytesMax);
     if (isPlain) target.set(bytes);
-    at += isPlain ? bytes.length : decompressLz4Block(bytes, target);
+    at += isPlain ? bytes.length : decompressLz4Block(bytes, target, { isStrict });
     yield;
   }
   return decompressed.subarray(0, at);

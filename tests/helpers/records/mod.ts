@@ -77,8 +77,16 @@ export function keyedBatch(
     crc32c: crc32cByTables,
     producer: producerId < 0n ? undefined : producer,
   });
-  const records = compressRecords(codec, plain.subarray(BATCH_HEADER_BYTES));
-  const batch = concatBytes([plain.subarray(0, BATCH_HEADER_BYTES), records]);
+  const frame = compressRecords(codec, plain.subarray(BATCH_HEADER_BYTES));
+  return batchWithFrame(plain, { codec, frame, isTransactional });
+}
+
+/** Returns a copy of the uncompressed batch `plain`, in which `frame` replaces the records. */
+export function batchWithFrame(
+  plain: Uint8Array,
+  { codec, frame, isTransactional }: { codec: Codec; frame: Uint8Array; isTransactional?: boolean },
+): Uint8Array {
+  const batch = concatBytes([plain.subarray(0, BATCH_HEADER_BYTES), frame]);
   batch[22] = CODECS.indexOf(codec) | (isTransactional ? 16 : 0);
   finishBatch(batch, { ...decodeBatchHeader(plain), at: 0, end: batch.length }, crc32cByTables);
   return batch;
