@@ -269,10 +269,10 @@ export const PARTS: Readonly<Record<string, Part>> = {
     )],
   },
   "kafka-clients": {
-    summary: "scenarios with Kafka's clients: hostile ones, lost responses, group migration",
+    summary: "Kafka's clients: hostile ones, lost responses, group migration, unusual frames",
     phases: () => [oneByOne(
       ...kafkaSteps("clients", "compacted", "logins", "transactions", "zones-3", "hostile"),
-      ...clusterFiles("group_migration", "lost_responses").map(fileStep),
+      ...clusterFiles("group_migration", "lost_responses", "frames").map(fileStep),
     )],
   },
   "kafka-suites": {
