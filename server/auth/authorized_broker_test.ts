@@ -160,13 +160,13 @@ const ARGUMENTS: Readonly<Record<string, unknown[]>> = {
   "queues.giveBack": [{ queue: "billing" }, [{ topic: "logs" }]],
   "queues.take": [{ queue: "billing", topics: [{ topic: "logs" }] }],
   "queues.reports": [[QUEUE]],
+  "queues.create": [QUEUE, { isShareGroup: false }],
   "queues.seek": [QUEUE, { to: "latest", partition: null, isDryRun: false }],
   "queues.redriveSingle": [QUEUE, { deadLetterOffset: 0 }],
   ...Object.fromEntries(
     [
       "acceptLoss",
       "acknowledge",
-      "create",
       "decide",
       "deadLetters",
       "delete",
