@@ -6,6 +6,7 @@
 
 import type { Random } from "../../world/mod.ts";
 import {
+  ABSENT,
   type AclBinding,
   aclsText,
   ChangedError,
@@ -182,7 +183,7 @@ export class UserAdmin implements UserApi {
   ): Promise<UserReport> {
     // A name that has only ACLs or a quota has a version, but is no user yet. So the command itself
     // checks `mustBeNew`.
-    const isNewUser = mustBeNew && isUserName(name) && expected?.includes(null);
+    const isNewUser = mustBeNew && isUserName(name) && expected?.includes(ABSENT);
     const condition = conditionOn(name, isNewUser ? {} : { expected });
     const limits = Object.values(quota ?? NO_QUOTA).filter((limit) => limit !== null);
     const invalid = limits.find((limit) => !Number.isSafeInteger(limit + 1) || limit < 1);

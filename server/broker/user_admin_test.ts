@@ -1,5 +1,11 @@
 import assert from "node:assert/strict";
-import { type AclBinding, BASIC_OPERATIONS, ChangedError, NO_QUOTA } from "../common/mod.ts";
+import {
+  ABSENT,
+  type AclBinding,
+  BASIC_OPERATIONS,
+  ChangedError,
+  NO_QUOTA,
+} from "../common/mod.ts";
 import { memoryUsers } from "../../tests/helpers/users/mod.ts";
 
 const READ_LOGS: AclBinding = {
@@ -23,7 +29,7 @@ Deno.test("UserAdmin.put() adds a user that has only ACLs, if it must not exist"
   const { users } = memoryUsers(() => ({}));
   await users.alterAcls("alice", { add: [READ_LOGS] });
   const add = (password: string) =>
-    users.put("alice", { password }, { expected: [null], mustBeNew: true });
+    users.put("alice", { password }, { expected: [ABSENT], mustBeNew: true });
   await add("first");
   await assert.rejects(add("second"), ChangedError);
 });

@@ -4,9 +4,7 @@
  * changes are ordered: by the Raft leader, the group coordinator or the queue's partition leader.
  *
  * A version has the form `<identity>.<state>`. The identity alone matches the object in any state,
- * but not another object of the same name. A missing object has the version `null`, so
- * `expected: [null]` means "must not exist". Release 0.8.0 finds no match for `null`, so its nodes
- * refuse such a change, and never ignore the condition.
+ * but not another object of the same name.
  *
  * @module
  */
@@ -15,10 +13,17 @@ import { newSha256 } from "../../world/mod.ts";
 import { ChangedError } from "./errors.ts";
 import { identityOf } from "./message_count.ts";
 
+/**
+ * The version of a missing object, so `expected: [ABSENT]` means "must not exist". No tag of
+ * `If-Match` equals it, because commas separate those. Release 0.8.0 finds no match for it, so its
+ * nodes refuse such a change, and never ignore the condition.
+ */
+export const ABSENT = "no object, no version";
+
 /** The condition of a change. */
 export interface Expecting {
-  /** The object must match one of these versions. `*` matches all but `null`. Default: no condition. */
-  readonly expected?: readonly (string | null)[] | undefined;
+  /** The object must match one of these versions. `*` matches any object. Default: no condition. */
+  readonly expected?: readonly string[] | undefined;
 }
 
 /** Returns a version that depends on exactly these values. `identity` must not contain a dot. */
@@ -28,7 +33,7 @@ export function versionOf(identity: string | number, ...state: unknown[]): strin
 
 /** Weakens a condition, so that it only excludes a replaced object. */
 export function sameIdentity({ expected }: Expecting): Expecting {
-  return { expected: expected?.map((each) => each && identityOf(each)) };
+  return { expected: expected?.map(identityOf) };
 }
 
 /**
@@ -43,12 +48,10 @@ export function requireExpected(
 ): void {
   if (expected === undefined) return;
   const version = current();
-  const matches = (each: string | null) =>
-    each === null || version === null
-      ? each === version
-      : each === "*" || `${version}.`.startsWith(`${each}.`);
+  const matches = (each: string) =>
+    version === null ? each === ABSENT : each === "*" || `${version}.`.startsWith(`${each}.`);
   if (expected.some(matches)) return;
-  if (!expected.includes(null)) throw new ChangedError(what);
+  if (!expected.includes(ABSENT)) throw new ChangedError(what);
   throw new ChangedError(what, `nothing was done, because ${what} already exists`);
 }
 

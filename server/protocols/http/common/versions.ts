@@ -6,7 +6,7 @@
  */
 
 import { z } from "@hono/zod-openapi";
-import type { Expecting } from "../../../common/mod.ts";
+import { ABSENT, type Expecting } from "../../../common/mod.ts";
 
 /** The field of an object that a conditional request names. */
 export const Version: z.ZodString = z.string().describe(
@@ -33,6 +33,6 @@ export function tagsIn(header: string): string[] {
 export function conditionOf(headers: z.output<typeof IfMatch>): Expecting {
   const { "if-match": tags, "if-none-match": mustNotExist } = headers;
   // No object satisfies both headers.
-  if (mustNotExist) return { expected: tags === undefined ? [null] : [] };
+  if (mustNotExist) return { expected: tags === undefined ? [ABSENT] : [] };
   return { expected: tags === undefined ? undefined : tagsIn(tags) };
 }

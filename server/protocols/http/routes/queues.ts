@@ -10,7 +10,7 @@
 
 import { z } from "@hono/zod-openapi";
 import type { Broker } from "../../../broker/mod.ts";
-import { parseSettings } from "../../../common/mod.ts";
+import { ABSENT, parseSettings } from "../../../common/mod.ts";
 import { MessageReader } from "../../../records/mod.ts";
 import {
   type Acknowledgement,
@@ -225,7 +225,7 @@ export const QUEUE_ROUTES: readonly Route[] = [
     access.must("read", "topic", name.topic);
     await broker.logStartOffset(name.topic);
     const { expected } = conditionOf(headers);
-    if (expected?.includes(null)) {
+    if (expected?.includes(ABSENT)) {
       const all = { ...await resetsForNew(broker, name), ...changes };
       await broker.queues.create({ ...name, expected }, { ...HTTP_QUEUE, changes: all });
     } else if (Object.keys(changes).length > 0 || expected) {
