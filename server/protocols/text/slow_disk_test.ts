@@ -52,7 +52,7 @@ class Producer {
 
 Deno.test("A slow disk applies backpressure to clients instead of filling the node's memory", async () => {
   const clock = new SimClock();
-  const random = new SeededRandom("slow disk");
+  const random = new SeededRandom("1");
   const network = new SimNetwork(clock, random);
   const drive = new SimDrive({ clock, random, latencyMs: { min: 200, max: 400 } });
   const start = startNode({
