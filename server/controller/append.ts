@@ -1,7 +1,7 @@
 /**
- * The entry of the append path. Record batches go through `append/connection_appends.ts`, and the
- * values of `PUT` through `append/put_producer.ts`. Both join the partition's next append
- * (`append/accumulator.ts`), which `append/pending_append.ts` passes to the open segment.
+ * The entry of the append path. Record batches go through `append/connection_appends.ts`. They and
+ * the values of `PUT` join the partition's next append (`append/accumulator.ts`), which
+ * `append/pending_append.ts` passes to the open segment.
  *
  * @module
  */
@@ -15,7 +15,6 @@ import {
   ConnectionAppends,
   Flow,
   type OrderedAppends,
-  PutProducer,
   type PutWaiter,
 } from "./append/mod.ts";
 import type { Routes } from "./routing/mod.ts";
@@ -23,7 +22,6 @@ import type { Routes } from "./routing/mod.ts";
 /** Dependencies of an {@link Appender}. */
 export type AppenderDeps =
   & ConstructorParameters<typeof Accumulator>[0]
-  & ConstructorParameters<typeof PutProducer>[1]
   & {
     readonly random: Random;
     readonly routes: Routes;
@@ -36,12 +34,10 @@ export type AppenderDeps =
 export class Appender {
   readonly #deps: AppenderDeps;
   readonly #accumulator: Accumulator;
-  readonly #puts: PutProducer;
 
   constructor(deps: AppenderDeps) {
     this.#deps = deps;
     this.#accumulator = new Accumulator(deps, deps.earlyGroupBytes);
-    this.#puts = new PutProducer(this.#accumulator, deps);
   }
 
   /** Creates the append path of one connection. See {@link OrderedAppends}. */
@@ -67,7 +63,7 @@ export class Appender {
       throw error;
     });
     return new Promise((resolve, reject) => {
-      const error = this.#puts.put(partition, values, { flow, resolve, reject });
+      const error = this.#accumulator.put(partition, values, { flow, resolve, reject });
       if (error !== null) reject(error);
     });
   }
@@ -78,7 +74,7 @@ export class Appender {
    */
   maybePut(name: string, values: readonly Uint8Array[], waiter: PutWaiter): boolean {
     const partition = this.#deps.routes.partitionNow(name);
-    return partition !== undefined && this.#puts.put(partition, values, waiter) === null;
+    return partition !== undefined && this.#accumulator.put(partition, values, waiter) === null;
   }
 
   /** Allocates a producer id for an idempotent producer. */

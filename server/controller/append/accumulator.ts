@@ -9,12 +9,21 @@
  * @module
  */
 
+import type { Crc32c } from "../../../storage/mod.ts";
 import { listOf, ShortLivedMap } from "../../../world/mod.ts";
-import { segmentBytesOf } from "../../metadata/mod.ts";
+import { type PartitionInfo, segmentBytesOf } from "../../metadata/mod.ts";
+import { ValueBatches } from "../../records/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import { AppendBuffers } from "./append_buffers.ts";
 import { type AppendContext, PendingAppend, type TransactionalProducer } from "./pending_append.ts";
+import {
+  encodedBytesOf,
+  type PutWaiter,
+  type RejectedValuesError,
+  rejectionOfValues,
+} from "./put_values.ts";
 import { RejectedBatches } from "./rejected_batches.ts";
+import { type RuleTime, ruleTimeOf } from "./topic_rules.ts";
 import type { Flow, FlowControl } from "../../replication/mod.ts";
 
 /**
@@ -28,7 +37,7 @@ const MERGED_BYTES_MAX = 16 * 1024;
  */
 const EARLY_BYTES = 8 * 1024;
 /** Target size of an append. A batch that would exceed it starts a new append. */
-export const APPEND_TARGET_BYTES: number = 512 * 1024;
+const APPEND_TARGET_BYTES = 512 * 1024;
 /**
  * Limits the size of an append: batches are merged into one only up to `segment.bytes` divided by
  * this number. An append is never split across segments, so this bounds how far merging can take a
@@ -38,11 +47,12 @@ const APPENDS_PER_SEGMENT_MIN = 16;
 
 /**
  * Owns a node's appends until the end of the event loop turn. Called by `PartitionQueue` and
- * `PutProducer`.
+ * `Appender`.
  */
 export class Accumulator {
   readonly rejected: RejectedBatches = new RejectedBatches();
   readonly #context: AppendContext;
+  readonly #time: RuleTime;
   /** The appends that the next drain sends. */
   #ready: PendingAppend[] = listOf();
   /**
@@ -61,13 +71,15 @@ export class Accumulator {
    * `partition_queue.ts`). Smaller appends benefit more from merging.
    */
   constructor(
-    { flowControl, routes }: { flowControl: FlowControl; routes: Routes },
+    { crc32c, flowControl, routes }: { crc32c: Crc32c; flowControl: FlowControl; routes: Routes },
     earlyBytes: number = EARLY_BYTES,
   ) {
+    this.#time = ruleTimeOf(routes.clock);
     const buffers = new AppendBuffers(routes.memory);
     this.#context = {
       routes,
       buffers,
+      encoder: new ValueBatches({ clock: routes.clock, crc32c }),
       flowControl,
       schedule: (append) => this.#schedule(append),
       earlyBytes,
@@ -86,7 +98,7 @@ export class Accumulator {
     const open = this.#openAppends(isSequenced).get(partition);
     if (
       open?.accepts(lengthBytes, null) &&
-      this.mayShare(open.flow, flow, open.lengthBytes + lengthBytes)
+      this.#context.flowControl.mayShare(open.flow, flow, open.lengthBytes + lengthBytes)
     ) {
       open.isShared ||= open.flow !== flow;
       return open;
@@ -96,9 +108,21 @@ export class Accumulator {
     return this.#schedule(append);
   }
 
-  /** See `FlowControl.mayShare`. */
-  mayShare(first: Flow, second: Flow, sharedBytes: number): boolean {
-    return this.#context.flowControl.mayShare(first, second, sharedBytes);
+  /**
+   * Appends `PUT` values atomically and in order. Their bytes must not change until the waiter is
+   * called. If a value breaks a rule of the topic, returns the error, and never calls the waiter.
+   */
+  put(
+    { name, topic }: PartitionInfo,
+    values: readonly Uint8Array[],
+    waiter: PutWaiter,
+  ): RejectedValuesError | null {
+    const error = rejectionOfValues(values, { topic, time: this.#time });
+    if (error !== null) return error;
+    const lengthBytes = encodedBytesOf(values);
+    this.join(name, { flow: waiter.flow, isSequenced: false, lengthBytes })
+      .addValues(values, waiter);
+    return null;
   }
 
   /** Returns an empty append that is not sent until {@link submit} is called. */
@@ -124,7 +148,7 @@ export class Accumulator {
     const open = this.#openAppends(isSequenced).get(partition);
     if (
       lengthBytes <= MERGED_BYTES_MAX && open?.accepts(lengthBytes, null) &&
-      this.mayShare(open.flow, append.flow, open.lengthBytes + lengthBytes)
+      this.#context.flowControl.mayShare(open.flow, append.flow, open.lengthBytes + lengthBytes)
     ) {
       open.merge(append);
       return open;

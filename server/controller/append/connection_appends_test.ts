@@ -79,7 +79,11 @@ function setUp(
     peers: { call },
   };
   const parts = { routes: fake<Routes>(routes), clock };
-  const accumulator = new Accumulator({ ...parts, flowControl: testFlowControl() });
+  const accumulator = new Accumulator({
+    crc32c: crc32cByTables,
+    ...parts,
+    flowControl: testFlowControl(),
+  });
   const connect = (options = {}) => new ConnectionAppends({ ...parts, accumulator }, options);
   const settled = (appended: Promise<number>[]) =>
     clock.settle(Promise.all(appended.map((one) => one.catch((error: unknown) => error))), {

@@ -16,7 +16,6 @@ import type { BatchesWaiter } from "../../replication/mod.ts";
 import { Accumulator } from "./accumulator.ts";
 import { ConnectionAppends } from "./connection_appends.ts";
 import { APPEND_RPC } from "./forward.ts";
-import { PutProducer } from "./put_producer.ts";
 import type { Routes } from "../routing/routes.ts";
 import { Flow } from "../../replication/mod.ts";
 import { testFlowControl } from "../../../tests/helpers/flow_control.ts";
@@ -85,7 +84,11 @@ async function run(seed: number): Promise<{ log: readonly number[]; sent: readon
     segments: { leaderSegment: () => undefined },
     peers: { call: (_node: number, _method: number, body: Uint8Array) => leader.append(body) },
   });
-  const accumulator = new Accumulator({ routes, flowControl: testFlowControl() });
+  const accumulator = new Accumulator({
+    crc32c: crc32cByTables,
+    routes,
+    flowControl: testFlowControl(),
+  });
   const connection = async (c: number): Promise<Sent[]> => {
     const appends = new ConnectionAppends({ accumulator, routes });
     const answered: Promise<Sent>[] = [];
@@ -198,17 +201,24 @@ function ownLeader() {
       },
     },
   });
-  const accumulator = new Accumulator({ routes, flowControl: testFlowControl() }, 0);
+  const accumulator = new Accumulator({
+    crc32c: crc32cByTables,
+    routes,
+    flowControl: testFlowControl(),
+  }, 0);
   const appends = new ConnectionAppends({ accumulator, routes });
-  const puts = new PutProducer(accumulator, { clock, crc32c: crc32cByTables });
   /** The responses to `put`. */
   const told: unknown[] = [];
   const put = (partition: string, ...lengths: number[]) =>
-    puts.put(routes.partitionNow(partition)!, lengths.map((length) => new Uint8Array(length)), {
-      flow: new Flow(),
-      resolve: (offset) => told.push(offset),
-      reject: (error) => told.push(errorCodeOf(error)),
-    });
+    accumulator.put(
+      routes.partitionNow(partition)!,
+      lengths.map((length) => new Uint8Array(length)),
+      {
+        flow: new Flow(),
+        resolve: (offset) => told.push(offset),
+        reject: (error) => told.push(errorCodeOf(error)),
+      },
+    );
   return { appends, clock, put, segments, told };
 }
 
@@ -278,7 +288,7 @@ Deno.test("ConnectionAppends appends nothing to a segment that metadata has repl
   assert.equal(segments[0]!.appends.length, 3);
 });
 
-Deno.test("PutProducer.put() shares an append with Produce, and gets the offset of its first value", async () => {
+Deno.test("Accumulator.put() shares an append with Produce, and gets the offset of its first value", async () => {
   const { appends, clock, put, segments: [segment], told } = ownLeader();
   put("t", 1, 1, 20_000, 1);
   put("t", 1);
@@ -290,7 +300,7 @@ Deno.test("PutProducer.put() shares an append with Produce, and gets the offset 
   assert.deepEqual([await produced, told], [0, [3, 7]]);
 });
 
-Deno.test("PutProducer.put() keeps large values in one append, which is retried atomically on the next segment", async () => {
+Deno.test("Accumulator.put() keeps large values in one append, which is retried atomically on the next segment", async () => {
   const { appends, clock, put, segments, told } = ownLeader();
   const [old] = segments;
   const next = new OwnSegment(2);

@@ -14,7 +14,7 @@
  * The outcome returns by callbacks: from `AcceptedAppend` to `PendingAppend`, and then to each
  * batch's `BatchWaiter`.
  *
- * `PutProducer` encodes `PUT` values as record batches, which enter at step 3.
+ * `PUT` values enter at step 3, and are encoded as record batches at step 4 (`put_values.ts`).
  *
  * An append is atomic and is never split across segments, so no response has to report a partial
  * write.
@@ -27,5 +27,5 @@ export { Accumulator } from "./accumulator.ts";
 export { type AppendSender, ConnectionAppends, type OrderedAppends } from "./connection_appends.ts";
 export { serveAppends } from "./forward.ts";
 export type { BatchWaiter } from "./pending_append.ts";
-export { PutProducer, type PutWaiter, RejectedValuesError } from "./put_producer.ts";
+export { type PutWaiter, RejectedValuesError } from "./put_values.ts";
 export { ruleViolationOf } from "./topic_rules.ts";

@@ -18,6 +18,7 @@ import { type AppendWaiter, type RecordBatchBuilder, RecordReader } from "../../
 import { NO_ITEMS, withItem } from "../../../world/mod.ts";
 import {
   errorCodeOf,
+  explicitValueOf,
   OutcomeUnknownError,
   type SettingValues,
   type TransactionalWrite,
@@ -30,7 +31,7 @@ import {
   recordCountOf,
   type ValueBatches,
 } from "../../records/mod.ts";
-import { openSegmentOf, type TopicInfo } from "../../metadata/mod.ts";
+import { openSegmentOf, TOPIC_SETTINGS, type TopicInfo } from "../../metadata/mod.ts";
 import {
   type BatchesWaiter,
   type BatchResult,
@@ -44,6 +45,7 @@ import { isNotLeading, type Routes } from "../routing/routes.ts";
 import { BatchChecks } from "./batch_checks.ts";
 import type { AppendBuffers } from "./append_buffers.ts";
 import { sendToLeader } from "./forward.ts";
+import { PutValues } from "./put_values.ts";
 import type { RejectedBatches } from "./rejected_batches.ts";
 
 /** Selects the window for partitions that local metadata lacks. */
@@ -89,6 +91,7 @@ export interface TransactionalProducer {
 export interface AppendContext {
   readonly routes: Routes;
   readonly buffers: AppendBuffers;
+  readonly encoder: ValueBatches;
   readonly flowControl: FlowControl;
   /** Calls {@link PendingAppend.send} in a microtask. */
   readonly schedule: (append: PendingAppend) => void;
@@ -109,6 +112,8 @@ export class PendingAppend implements BatchesWaiter {
   #state: AppendState = "accumulating";
   /** See `AppendRequest.hasPuts`. */
   #hasPuts = false;
+  /** The values that are not encoded yet. */
+  #puts: PutValues | null = null;
   readonly #context: AppendContext;
   /** The flow of the connection that has sent the first batch. */
   readonly flow: Flow;
@@ -166,7 +171,7 @@ export class PendingAppend implements BatchesWaiter {
   }
 
   get lengthBytes(): number {
-    return this.#records.lengthBytes;
+    return this.#records.lengthBytes + (this.#puts?.lengthBytes ?? 0);
   }
 
   /** Whether the append was sent before it reached the head of its queue. */
@@ -198,24 +203,31 @@ export class PendingAppend implements BatchesWaiter {
     this.isSequenced ||= isSequencedBatch(batch, 0);
   }
 
-  /** Adds `PUT` values as batches. They are encoded in place, which saves a copy. */
-  addValues(
-    values: readonly Uint8Array[],
-    { batchBytesMax, encoder, nowMs, waiter }: {
-      batchBytesMax: number;
-      encoder: ValueBatches;
-      nowMs: number;
-      waiter: BatchWaiter;
-    },
-  ): void {
-    const batches = encoder.encodeBatchesInto(this.#records, values, {
-      timestampMs: encoder.dateMs(nowMs),
-      batchBytesMax,
-    });
-    for (let index = 0; index < batches; index++) {
-      this.#waiters = withItem(this.#waiters, index === 0 ? waiter : NO_WAITER);
-    }
+  /** Adds `PUT` values. Their bytes must not change until the waiter is called. */
+  addValues(values: readonly Uint8Array[], waiter: BatchWaiter): void {
+    this.isShared ||= this.#puts !== null;
+    this.#puts ??= new PutValues();
+    this.#puts.add(values, waiter);
+  }
+
+  /**
+   * Encodes the values in place, which saves a copy. The timestamp is the cluster's agreed
+   * wall-clock time, so a node with a slow clock doesn't backdate messages.
+   */
+  #encode(puts: PutValues): void {
+    const { encoder, routes } = this.#context;
+    const settings = routes.partitionNow(this.partition)?.topic.settings ?? {};
+    this.#puts = null;
     this.#hasPuts = true;
+    this.#waiters = withItem(this.#waiters, puts);
+    const batches = encoder.encodeBatchesInto(this.#records, puts.values, {
+      timestampMs: encoder.dateMs(this.#arrivedMs),
+      batchBytesMax: explicitValueOf(TOPIC_SETTINGS.maxMessageBytes, settings) ?? Infinity,
+    });
+    for (let index = 1; index < batches; index++) {
+      this.#waiters = withItem(this.#waiters, NO_WAITER);
+    }
+    puts.values.length = 0; // release the views before the commit
   }
 
   /** Moves the batches of `other` into this append. `other` must have no listeners. */
@@ -235,6 +247,7 @@ export class PendingAppend implements BatchesWaiter {
   /** Makes the first attempt, as soon as flow control admits it. */
   send(): void {
     const { flow } = this;
+    if (this.#puts !== null) this.#encode(this.#puts);
     const ticket = this.#requestAdmission();
     if (flow.isGone && !this.isShared && (ticket.hasWaited || flow.sender === "dropped")) {
       flow.sender = "dropped";

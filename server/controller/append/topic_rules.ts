@@ -4,7 +4,7 @@
  *
  * Rules see a summary of the messages, and not their bytes, because each protocol gets that summary
  * at a different cost. `BatchChecks` must parse, and perhaps decompress, the batch of a Kafka
- * client or an HTTP request. `PutProducer` knows it in advance: a `PUT` has no key and no
+ * client or an HTTP request. `put_values.ts` knows it in advance: a `PUT` has no key and no
  * timestamp.
  *
  * @module
