@@ -25,7 +25,12 @@ import { FEATURE_CALLS, FEATURE_PARTS, type FeatureCalls } from "../features/mod
 import { CLUSTER_REPORT_CALLS, type ClusterReportCalls } from "./cluster_reports.ts";
 import { NODE_CALLS, type NodeCalls } from "./node_calls.ts";
 import { PARTITION_CALLS, type PartitionChooser } from "./partition_chooser.ts";
-import { TOPIC_CALLS, type TopicCalls } from "./topic_calls.ts";
+import {
+  TOPIC_CALLS,
+  TOPIC_CHANGE_CALLS,
+  type TopicCalls,
+  type TopicChanges,
+} from "./topic_calls.ts";
 import { IMPORT_CALLS, type ImportApi } from "./topic_imports.ts";
 import type { UserApi } from "./user_admin.ts";
 import { USER_CALLS } from "./user_calls.ts";
@@ -43,6 +48,7 @@ export interface Broker
     Calls<Fetcher>,
     Calls<Consumer>,
     Calls<TopicCalls>,
+    TopicChanges,
     Calls<NodeCalls>,
     ClusterReportCalls,
     ConsumerReportCalls,
@@ -64,6 +70,7 @@ const OWN_CALLS = {
   ...FETCH_CALLS,
   ...CONSUME_CALLS,
   ...TOPIC_CALLS,
+  ...TOPIC_CHANGE_CALLS,
   ...NODE_CALLS,
   ...CLUSTER_REPORT_CALLS,
   ...CONSUMER_REPORT_CALLS,

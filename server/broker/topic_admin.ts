@@ -350,7 +350,7 @@ export class TopicAdmin implements MirroredTopics {
   }
 
   /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
-  async delete(topic: string, expecting: Expecting = {}): Promise<void> {
+  async deleteTopic(topic: string, expecting: Expecting = {}): Promise<void> {
     const existing = await this.#refreshAndFind(topic, expecting);
     if (existing === undefined || isInternal(topic)) return;
     await this.#deps.metadata.propose(

@@ -166,7 +166,7 @@ Deno.test("TopicAdmin hides internal topics from clients", async () => {
   const { admin, proposed } = setUp();
   await admin.register("$offsets", spec(1));
   assert.equal(await admin.find("$offsets"), undefined);
-  await admin.delete("$offsets");
+  await admin.deleteTopic("$offsets");
   await assert.rejects(admin.addPartitions("$offsets", 2), UnknownTopicError);
   await assert.rejects(admin.changeSettings("$offsets", {}), UnknownTopicError);
   await assert.rejects(admin.deleteRecords("$offsets", 1), UnknownTopicError);

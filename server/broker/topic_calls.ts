@@ -4,13 +4,7 @@
  * @module
  */
 
-import type {
-  DeletedMessages,
-  DescribedSetting,
-  Expecting,
-  Owned,
-  SettingChanges,
-} from "../common/mod.ts";
+import type { DeletedMessages, DescribedSetting, Owned, SettingChanges } from "../common/mod.ts";
 import {
   GROUP_STATE,
   INTERNAL_OFFSETS_TOPIC,
@@ -19,12 +13,7 @@ import {
 import { isInternal, openSegmentOf, type TopicInfo, topicOfPartition } from "../metadata/mod.ts";
 import type { NodeContext } from "../features/mod.ts";
 import type { NewTopic, TopicDescription } from "./broker_types.ts";
-import {
-  type ChangeOptions,
-  KAFKA_OFFSETS_TOPIC,
-  type RegisterOptions,
-  type TopicAdmin,
-} from "./topic_admin.ts";
+import { type ChangeOptions, KAFKA_OFFSETS_TOPIC, type TopicAdmin } from "./topic_admin.ts";
 import { deletedCountOf } from "./deletion_preview.ts";
 import type { NodeSettings } from "./node_settings.ts";
 import {
@@ -67,14 +56,6 @@ export class TopicCalls {
   }
 
   /**
-   * Creates the topic, or adds partitions to it and applies the given settings. Read-only settings
-   * must match.
-   */
-  register(topic: string, spec?: NewTopic, options?: RegisterOptions): Promise<void> {
-    return this.#deps.admin.register(topic, spec, options);
-  }
-
-  /**
    * Creates a topic. With `validateOnly`, only validates the request.
    *
    * @throws {TopicExistsError | InvalidSettingError | LimitExceededError | UnavailableError}
@@ -85,20 +66,6 @@ export class TopicCalls {
     options?: ChangeOptions,
   ): Promise<TopicDescription> {
     return this.#deps.describe(await this.#deps.admin.create(topic, spec, options));
-  }
-
-  /** Increases the topic's partition count to `count`. */
-  addPartitions(topic: string, count: number, options?: ChangeOptions): Promise<void> {
-    return this.#deps.admin.addPartitions(topic, count, options);
-  }
-
-  /** Replaces the given topic settings. Returns whether that has changed any. */
-  changeSettings(
-    topic: string,
-    settings: SettingChanges,
-    options?: ChangeOptions,
-  ): Promise<boolean> {
-    return this.#deps.admin.changeSettings(topic, settings, options);
   }
 
   /**
@@ -122,18 +89,6 @@ export class TopicCalls {
    */
   reassign(topic: string, target: ReassignmentTarget): Promise<void> {
     return startReassignment(this.#deps, topic, target);
-  }
-
-  /** Deletes the topic and its messages. Does nothing if it doesn't exist. */
-  deleteTopic(topic: string, expecting?: Expecting): Promise<void> {
-    return this.#deps.admin.delete(topic, expecting);
-  }
-
-  /**
-   * Advances the log start offset to exactly `offset`, and returns the resulting log start offset.
-   */
-  deleteRecords(partition: string, offset: number, expecting?: Expecting): Promise<number> {
-    return this.#deps.admin.deleteRecords(partition, offset, expecting);
   }
 
   /**
@@ -226,11 +181,14 @@ export class TopicCalls {
   }
 }
 
-/** The call table of topics. */
-export const TOPIC_CALLS: CallTable<
-  Calls<TopicCalls>,
-  Calls<TopicCalls> & { partitions: PartitionChooser }
-> = {
+/** The methods of `TopicAdmin` that clients call directly. */
+export type TopicChanges = Pick<
+  TopicAdmin,
+  "addPartitions" | "changeSettings" | "deleteRecords" | "deleteTopic" | "register"
+>;
+
+/** The call table of {@link TopicChanges}. */
+export const TOPIC_CHANGE_CALLS: CallTable<TopicChanges, TopicChanges & Calls<TopicCalls>> = {
   register: {
     async run({ acls, api }, name, spec, options) {
       if (!acls.may("describeConfigs", "topic", name)) acls.topic("create", name);
@@ -254,15 +212,6 @@ export const TOPIC_CALLS: CallTable<
       return wouldAlter(existing, spec) && ["alter topic", name, specText(spec)];
     },
   },
-  createTopic: {
-    async run({ acls, api }, name, spec, options) {
-      acls.topic("create", name);
-      return await api.createTopic(name, spec, acls.owned({ ...options }));
-    },
-    cost: ([, { assigned, partitions }]) => costOfPartitions(partitions ?? assigned?.length ?? 1),
-    audit: (name, spec, options) =>
-      !options?.validateOnly && ["create topic", name, specText(spec)],
-  },
   addPartitions: {
     needs: onTopic("alter"),
     cost: ([, count]) => costOfPartitions(count),
@@ -277,6 +226,27 @@ export const TOPIC_CALLS: CallTable<
     audit: (name, settings, options) =>
       !options?.validateOnly && ["alter topic", name, changesText(settings)],
   },
+  deleteTopic: { needs: onTopic("delete"), audit: (name) => ["delete topic", name] },
+  deleteRecords: {
+    needs: onTopic("delete"),
+    audit: (name, offset) => ["delete messages", name, `before offset ${offset}`],
+  },
+};
+
+/** The call table of {@link TopicCalls}. */
+export const TOPIC_CALLS: CallTable<
+  Calls<TopicCalls>,
+  Calls<TopicCalls> & { partitions: PartitionChooser }
+> = {
+  createTopic: {
+    async run({ acls, api }, name, spec, options) {
+      acls.topic("create", name);
+      return await api.createTopic(name, spec, acls.owned({ ...options }));
+    },
+    cost: ([, { assigned, partitions }]) => costOfPartitions(partitions ?? assigned?.length ?? 1),
+    audit: (name, spec, options) =>
+      !options?.validateOnly && ["create topic", name, specText(spec)],
+  },
   previewSettings: { needs: onTopic("alterConfigs"), cost: FREE },
   reassign: {
     // It moves data between nodes, so `alter` on the topic is not sufficient, as in Kafka.
@@ -286,11 +256,6 @@ export const TOPIC_CALLS: CallTable<
       const details = textOf({ replicationFactor, assignedPartitions: assignments?.length ?? 0 });
       return ["reassign topic", name, details];
     },
-  },
-  deleteTopic: { needs: onTopic("delete"), audit: (name) => ["delete topic", name] },
-  deleteRecords: {
-    needs: onTopic("delete"),
-    audit: (name, offset) => ["delete messages", name, `before offset ${offset}`],
   },
   // Kafka's Metadata request auto-creates topics with this call.
   describeTopic: {
