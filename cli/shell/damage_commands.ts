@@ -58,6 +58,9 @@ export function damageCommand(deps: ShellDeps): Command {
       const damage = await client.http<Damage>("GET /v1/damage");
       const segments = damage.segments.filter(({ topic }) => topic === (name ?? topic));
       printTable(deps, { ...damage, segments }, { json, table });
+      if (damage.hiddenCount) {
+        deps.warn(`Damaged segments in topics that you may not describe: ${damage.hiddenCount}.`);
+      }
     })
     .addCommand(acceptCommand(deps));
 }

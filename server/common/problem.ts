@@ -22,6 +22,9 @@ export interface ClusterProblem {
  */
 export const NAMED_MAX = 3;
 
+/** Replaces a name that the caller may not describe. A problem is reported to every caller. */
+export const HIDDEN_NAME = "<hidden>";
+
 /**
  * Lists the first names, as in `a, b, c and 7 more`. `total` is the number of all items, if `names`
  * is a sample.

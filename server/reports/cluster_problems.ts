@@ -101,26 +101,12 @@ export function problemsOf(view: ClusterView): ClusterProblem[] {
     ["backup.md#tiered-storage", all.flatMap(tieredStorageProblems)],
     ["runbooks/queues.md#queue-blocked", all.flatMap(queueProblems)],
     ["runbooks/queues.md#queue-lost-messages", lostJobProblems(all, view)],
-    ["authorization.md", hiddenProblems(all)],
     ["runbooks/nodes.md#certificate-expiring", all.flatMap(certificateProblems)],
     ["authorization.md", accessProblems(queriedNode.access)],
     ["logins.md", loginProblems(queriedNode.access)],
     ["upgrade.md", upgradeProblems(view)],
   ];
   return sources.flatMap((source) => withRunbook(...source));
-}
-
-/** Reports the problems whose rows `visibleStatus` has removed. */
-function hiddenProblems(statuses: readonly NodeStatus[]): ClusterProblem[] {
-  const all = statuses.flatMap(({ hiddenProblems = [] }) => hiddenProblems);
-  return Array.from(
-    new Map(all.map((each) => [each.text, each])).values(),
-    ({ severity, text }) => ({
-      severity,
-      text: `${text}, in a topic or queue ${HIDDEN}`,
-      advice: "An administrator can see which: walrus cli check",
-    }),
-  );
 }
 
 /** One incident may be chance, so this is only a note. */

@@ -19,7 +19,6 @@ import {
 import {
   type BackgroundJobReport,
   type BackgroundJobs,
-  type ClusterProblem,
   FSYNC_POLICY,
   type NodeConfig,
 } from "../common/mod.ts";
@@ -83,8 +82,8 @@ export interface NodeStatus {
   readonly damage: readonly DamagedSegment[];
   /** Number of further such segments, in topics that the caller can't describe. */
   readonly hiddenDamageCount?: number;
-  /** The kinds of problems in the other rows that the caller can't describe. */
-  readonly hiddenProblems?: readonly Pick<ClusterProblem, "severity" | "text">[];
+  /** Whether the cluster may still repair all of those without an operator. */
+  readonly isHiddenDamagePending?: boolean;
   readonly mirrors: readonly MirrorReport[];
   /** The nodes that this node considers impaired, after repeated harm. */
   readonly impaired: readonly { readonly node: number; readonly reason: string }[];

@@ -4,12 +4,16 @@
  * @module
  */
 
-import type { BackgroundJobReport } from "../common/mod.ts";
+import { type BackgroundJobReport, HIDDEN_NAME } from "../common/mod.ts";
 import type { MetricTable, ResourceLabels } from "../metrics/mod.ts";
 import type { NodeStatus } from "./node_status.ts";
 import type { Acls } from "../calls/mod.ts";
 import { type MirrorReport, mostSevere } from "../features/mirror/mod.ts";
-import { OLD_TRANSACTION_MS } from "../features/transactions/mod.ts";
+import type { BucketReport } from "../features/backup/mod.ts";
+import type { QueueRow } from "../features/queues/mod.ts";
+import { isRepairPending } from "../features/salvage/mod.ts";
+
+const REDACTED = "redacted because it may name topics or groups: see the node's log";
 
 /** Omits the samples whose labels name a topic, group or queue that the caller cannot describe. */
 export function visibleMetrics(
@@ -22,16 +26,22 @@ export function visibleMetrics(
   }));
 }
 
-/** Omits the names of topics, groups and queues that the caller cannot describe. */
+/**
+ * Hides the names of topics, groups and queues that the caller cannot describe. The rows stay,
+ * because `check` must give every caller the same verdict.
+ */
 export function visibleStatus(acls: Acls, status: NodeStatus): NodeStatus {
   const { compaction: { keyless, waiting }, jobs, limits, openTransactions, queues } = status;
-  const canDescribePartition = ({ partition }: { partition: string }) =>
-    acls.canDescribeTopic(partition);
-  // Only callers with wildcard ACLs receive the names of users, and job errors, which can name any
-  // topic or group.
+  const nameOf = (partition: string) => acls.canDescribeTopic(partition) ? partition : HIDDEN_NAME;
+  const withVisibleName = <Row extends { partition: string }>(row: Row) => (
+    { ...row, partition: nameOf(row.partition) }
+  );
+  // Only callers with wildcard ACLs receive the names of users, and the errors of jobs and of the
+  // backup, which can name any topic or group.
   const canDescribeAll = canDescribe(acls, { topic: "*", group: "*" });
-  const { damage } = status;
+  const { bucket, damage } = status;
   const visibleDamage = damage.filter((row) => canDescribe(acls, row));
+  const hiddenDamage = damage.filter((row) => !canDescribe(acls, row));
   return {
     ...status,
     damage: visibleDamage.map(({ groups = [], ...row }) => ({
@@ -41,9 +51,12 @@ export function visibleStatus(acls: Acls, status: NodeStatus): NodeStatus {
     mirrors: status.mirrors.map((mirror) =>
       acls.may("alter", "cluster", "") ? mirror : withoutDetails(mirror)
     ),
-    // `check` must fail for every caller.
-    hiddenDamageCount: damage.length - visibleDamage.length,
-    hiddenProblems: hiddenProblemsOf(acls, status),
+    hiddenDamageCount: hiddenDamage.length,
+    isHiddenDamagePending: hiddenDamage.every(isRepairPending),
+    bucket: bucket && {
+      ...canDescribeAll ? bucket : withoutObjectNames(bucket),
+      silent: bucket.silent.map(nameOf),
+    },
     access: canDescribeAll ? status.access : { ...status.access, oldPasswordUsers: [] },
     jobs: canDescribeAll ? jobs : jobs.map(withoutErrors),
     limits: limits.map((limit) =>
@@ -52,29 +65,14 @@ export function visibleStatus(acls: Acls, status: NodeStatus): NodeStatus {
         : { ...limit, by: {} }
     ),
     compaction: {
-      waiting: waiting.filter(canDescribePartition),
-      keyless: keyless.filter(canDescribePartition),
+      waiting: waiting.map((row) =>
+        acls.canDescribeTopic(row.partition) ? row : { partition: HIDDEN_NAME, reason: REDACTED }
+      ),
+      keyless: keyless.map(withVisibleName),
     },
-    openTransactions: openTransactions.filter(canDescribePartition),
-    queues: queues.filter((row) => canDescribe(acls, row)),
+    openTransactions: openTransactions.map(withVisibleName),
+    queues: queues.map((row) => canDescribe(acls, row) ? row : onlyProblemsOf(row)),
   };
-}
-
-/** Returns each kind of problem that `check` would report for a row that the caller can't see. */
-function hiddenProblemsOf(
-  acls: Acls,
-  { compaction: { keyless, waiting }, openTransactions, queues }: NodeStatus,
-): NonNullable<NodeStatus["hiddenProblems"]> {
-  const isHidden = ({ partition }: { partition: string }) => !acls.canDescribeTopic(partition);
-  const hiddenQueues = queues.filter((row) => !canDescribe(acls, row));
-  const isOld = openTransactions.some((row) => isHidden(row) && row.openMs >= OLD_TRANSACTION_MS);
-  const kinds = [
-    ["warning", "an old transaction blocks consumers", isOld],
-    ["warning", "jobs were lost", hiddenQueues.some(({ unacceptedLost }) => unacceptedLost)],
-    ["note", "jobs are blocked", hiddenQueues.some(({ isFull, problem }) => isFull || problem)],
-    ["note", "compaction is incomplete", [...keyless, ...waiting].some(isHidden)],
-  ] as const;
-  return kinds.flatMap(([severity, text, exists]) => exists ? { severity, text } : []);
 }
 
 function canDescribe(
@@ -87,11 +85,29 @@ function canDescribe(
 }
 
 function withoutErrors(job: BackgroundJobReport): BackgroundJobReport {
-  const hidden = "redacted because it may name topics or groups: see the node's log";
   return {
     ...job,
-    lastError: job.lastError && hidden,
-    problem: job.problem && { ...job.problem, error: hidden },
+    lastError: job.lastError && REDACTED,
+    problem: job.problem && { ...job.problem, error: REDACTED },
+  };
+}
+
+function onlyProblemsOf({ isFull, problem, unacceptedLost = 0 }: QueueRow): QueueRow {
+  const names = { topic: HIDDEN_NAME, queue: HIDDEN_NAME };
+  const jobs = { available: 0, acquired: 0, delayed: 0, delayedMax: 0, deadLetters: 0 };
+  const activity = { workers: 0, redeliveries: 0, oldestMs: 0, blockedBy: [] };
+  return { ...names, ...jobs, ...activity, isFull, problem: problem && REDACTED, unacceptedLost };
+}
+
+/** The name of an object contains that of its partition. */
+function withoutObjectNames(bucket: BucketReport): BucketReport {
+  const { damage, error, missing, sweepError } = bucket;
+  return {
+    ...bucket,
+    damage: damage && REDACTED,
+    error: error && REDACTED,
+    missing: missing.map(() => HIDDEN_NAME),
+    sweepError: sweepError && REDACTED,
   };
 }
 

@@ -13,6 +13,7 @@ import type { QueuesFeature } from "../queues/feature.ts";
 import type { TransactionsFeature } from "../transactions/feature.ts";
 import type { QueueName } from "../queues/mod.ts";
 import {
+  redactedTransactions,
   visibleGroups,
   visibleInspection,
   visibleLagHistory,
@@ -21,6 +22,7 @@ import {
 import { findNextMessage } from "../../controller/mod.ts";
 import { type Calls, type CallTable, FREE } from "../../calls/mod.ts";
 import {
+  offsetHolders,
   type TransactionsReport,
   transactionsReport,
   type TransactionsView,
@@ -119,6 +121,17 @@ export class ConsumerReports {
     });
   }
 
+  /**
+   * Reports the open transactions for `check`, if one may be old. Only the coordinator knows those
+   * that hold nothing but offsets. It may be unavailable, so this waits long for it only if an old
+   * transaction blocks a partition.
+   */
+  async transactionsToCheck({ isBlocking }: { isBlocking: boolean }): Promise<TransactionsReport> {
+    const { clock, features: { transactions: { calls } } } = this.#deps;
+    if (!isBlocking && (await offsetHolders(calls.transactionAdmin, clock)).size === 0) return [];
+    return await this.openTransactions();
+  }
+
   /** Returns the committed offset of each active group in the partition. */
   async #committedOffsets(partition: string): Promise<Map<string, number>> {
     const found = await this.#deps.routes.mustFindPartition(partition);
@@ -188,5 +201,13 @@ export const CONSUMER_REPORT_CALLS: CallTable<ConsumerReportCalls> = {
       return visibleOpenTransactions(acls, await api.openTransactions());
     },
     cost: FREE,
+  },
+  transactionsToCheck: {
+    async run({ acls, api }, options) {
+      acls.cluster("describe");
+      return redactedTransactions(acls, await api.transactionsToCheck(options));
+    },
+    cost: FREE,
+    isLocalRead: true,
   },
 };

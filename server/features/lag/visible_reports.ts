@@ -8,7 +8,7 @@
  */
 
 import type { Acls } from "../../calls/mod.ts";
-import type { GroupReport } from "../../common/mod.ts";
+import { type GroupReport, HIDDEN_NAME } from "../../common/mod.ts";
 import type { TransactionsReport } from "../transactions/mod.ts";
 import type { LagHistory } from "./consumer_history.ts";
 import type { InspectedGroup } from "./group_inspector.ts";
@@ -55,6 +55,20 @@ export function visibleLagHistory(acls: Acls, history: LagHistory): LagHistory {
     ),
   }));
   return { ...history, samples };
+}
+
+/** Like {@link visibleOpenTransactions}, but keeps the other transactions, without their names. */
+export function redactedTransactions(acls: Acls, report: TransactionsReport): TransactionsReport {
+  return report.map((row) =>
+    visibleOpenTransactions(acls, [row])[0] ?? {
+      ...row,
+      transactionalId: row.transactionalId && HIDDEN_NAME,
+      owner: null,
+      partitions: [HIDDEN_NAME],
+      groups: [],
+      waiting: [],
+    }
+  );
 }
 
 /**

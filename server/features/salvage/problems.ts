@@ -14,6 +14,7 @@ interface DamageStatus {
   readonly id: number;
   readonly damage: readonly DamagedSegment[];
   readonly hiddenDamageCount?: number;
+  readonly isHiddenDamagePending?: boolean;
 }
 
 /** Returns each damaged segment once. Several nodes may have found the same unreadable object. */
@@ -25,21 +26,32 @@ export function damageOf(statuses: readonly DamageStatus[]): ReportedDamage[] {
   );
 }
 
+/** Counts the damaged segments in topics that the caller can't describe. */
+export function hiddenDamageCountOf(statuses: readonly DamageStatus[]): number {
+  return statuses.reduce((sum, { hiddenDamageCount = 0 }) => sum + hiddenDamageCount, 0);
+}
+
 /** Returns a problem for each of the first damaged segments, and one for all others. */
 export function damageProblems(statuses: readonly DamageStatus[]): ClusterProblem[] {
   const all = damageOf(statuses);
   const problems = all.slice(0, NAMED_MAX).map(problemOf);
-  const more = statuses.reduce(
-    (sum, { hiddenDamageCount = 0 }) => sum + hiddenDamageCount,
-    all.length - problems.length,
-  );
+  const more = all.length - problems.length + hiddenDamageCountOf(statuses);
   if (more === 0) return problems;
   const text = `other segments without a complete copy: ${more}`;
   return [...problems, {
     severity: "error",
     text,
     advice: "An administrator can list them: walrus cli damage list",
+    isPending: all.slice(NAMED_MAX).every(isRepairPending) &&
+      statuses.every(({ isHiddenDamagePending = true }) => isHiddenDamagePending),
   }];
+}
+
+/** Whether the cluster may still repair the segment without an operator. */
+export function isRepairPending(
+  { dumpCommand, isUnreadable, problem, state }: DamagedSegment,
+): boolean {
+  return !isUnreadable && dumpCommand === undefined && state !== "lost" && problem === null;
 }
 
 function problemOf(damage: ReportedDamage): ClusterProblem {
@@ -84,6 +96,6 @@ function problemOf(damage: ReportedDamage): ClusterProblem {
     advice: problem === null
       ? "Wait until that has finished"
       : `The last attempt failed: ${problem}`,
-    isPending: problem === null,
+    isPending: isRepairPending(damage),
   };
 }

@@ -6,7 +6,11 @@
 
 import { z } from "@hono/zod-openapi";
 import { RejectedError } from "../../../common/mod.ts";
-import { damageOf, type ReportedDamage } from "../../../features/salvage/mod.ts";
+import {
+  damageOf,
+  hiddenDamageCountOf,
+  type ReportedDamage,
+} from "../../../features/salvage/mod.ts";
 import { jsonOf, noContent, type Route, route } from "../common/routes.ts";
 import { count, only } from "../common/schemas.ts";
 
@@ -52,6 +56,8 @@ export const Damage = z.object({
     ),
     effects: z.array(z.string()).describe("What can follow from the acceptance"),
   })).describe("At most 100 per node"),
+  hiddenCount: count.exactOptional()
+    .describe("Further segments, in topics that you may not describe. Absent if there are none"),
 }).openapi("Damage");
 export type Damage = z.infer<typeof Damage>;
 
@@ -65,7 +71,11 @@ export const DAMAGE_ROUTES: readonly Route[] = [
     id: "listDamage",
     summary: "List segments without a complete copy",
     response: jsonOf(Damage, "The segments, and what each has lost"),
-  }, async ({ broker }) => ({ segments: damageOf(await broker.allStatuses()).map(segmentOf) })),
+  }, async ({ broker }) => {
+    const statuses = await broker.allStatuses();
+    const hiddenCount = hiddenDamageCountOf(statuses);
+    return { segments: damageOf(statuses).map(segmentOf), ...hiddenCount > 0 && { hiddenCount } };
+  }),
 
   route("POST /v1/damage/accept", {
     id: "acceptLoss",

@@ -18,11 +18,7 @@ import { jsonOf, noContent, type Route, route, type RouteCall } from "../common/
 import { withRunbook } from "../../../common/mod.ts";
 import { count, integer, page, pageOf, PageQuery, time, UNSTABLE } from "../common/schemas.ts";
 import { backupLine, tieredStorageLines, verificationLines } from "../../../features/backup/mod.ts";
-import {
-  offsetHolders,
-  OLD_TRANSACTION_MS,
-  transactionProblems,
-} from "../../../features/transactions/mod.ts";
+import { OLD_TRANSACTION_MS, transactionProblems } from "../../../features/transactions/mod.ts";
 import { NodeReport } from "../../../reports/node_report_schema.ts";
 
 /** Width to which node ids are zero-padded, because pagination compares strings. */
@@ -331,20 +327,15 @@ async function describeCluster(call: RouteCall): Promise<Cluster> {
   };
 }
 
-/**
- * Reports long-running transactions. Only the coordinator knows those that hold nothing but
- * offsets. It may be unavailable, so this waits long for it only if a partition is blocked.
- */
+/** Reports long-running transactions. */
 async function oldTransactions(
-  { broker, session: { client: { clock } } }: RouteCall,
+  { broker }: RouteCall,
   statuses: readonly NodeStatus[],
 ): Promise<ClusterProblem[]> {
   const old = statuses.flatMap((each) => each.openTransactions)
     .find(({ openMs }) => openMs >= OLD_TRANSACTION_MS);
-  if (old === undefined && (await offsetHolders(broker.transactionAdmin, clock)).size === 0) {
-    return [];
-  }
-  return await broker.openTransactions().then(transactionProblems, (error) => [{
+  const report = broker.transactionsToCheck({ isBlocking: old !== undefined });
+  return await report.then(transactionProblems, (error) => [{
     severity: "warning",
     text: old === undefined
       ? "a transaction holds a group's offsets"
