@@ -15,6 +15,9 @@
  * receives a partition only after the change of ownership is durable, because the next coordinator
  * must enforce it, too.
  *
+ * This file handles the members' requests and sessions, and persists the group.
+ * `target_assignment.ts` does step 1, and `reconciler.ts` the other steps.
+ *
  * Clients that don't use Kafka's wire protocol follow the same steps. So do members that use the
  * classic protocol, whose requests `protocol_migration.ts` translates.
  *
@@ -23,15 +26,7 @@
 
 import { explicitValueOf, type SettingValues, valueOf } from "../../common/mod.ts";
 import { GROUP_SETTINGS } from "../queues/mod.ts";
-import {
-  type Assignor,
-  ASSIGNORS,
-  assignPartitions,
-  parsePartitionId,
-  type PartitionId,
-  partitionId,
-  type SubscribedTopic,
-} from "./assignor.ts";
+import type { Assignor, PartitionId } from "./assignor.ts";
 import {
   type ConsumerHeartbeat,
   type HeartbeatResult,
@@ -41,7 +36,13 @@ import {
   STATIC_LEAVE_EPOCH,
   validateHeartbeat,
 } from "./consumer_heartbeat.ts";
-import { assignmentOf, type Member, newMember, NO_SUBSCRIPTION } from "./consumer_member.ts";
+import {
+  areSame,
+  assignmentOf,
+  type Member,
+  newMember,
+  NO_SUBSCRIPTION,
+} from "./consumer_member.ts";
 import {
   type ClassicDetails,
   CONSUMER,
@@ -60,11 +61,10 @@ import {
   type MemberIdentity,
   type MemberOfGeneration,
   MEMBERS_MAX,
-  mostFrequent,
   type Reply,
-  type TopicFilter,
 } from "./group.ts";
 import { GroupError, rebalancing, toPersistError } from "./group_error.ts";
+import { Reconciler } from "./reconciler.ts";
 import {
   decodeSubscriptions,
   encodeSubscriptions,
@@ -72,6 +72,7 @@ import {
   type SavedSubscription,
   Subscription,
 } from "./subscriptions.ts";
+import { type GroupTopics, TargetAssignment } from "./target_assignment.ts";
 
 /**
  * Heartbeat interval of a member that waits for other members to revoke partitions, in
@@ -83,27 +84,6 @@ const WAITING_HEARTBEAT_MS = 500;
  * session to expire.
  */
 const HTTP_MEMBER = { heartbeatMs: 1000, sessionMs: 10_000 } as const;
-
-/**
- * Minimum time between two computations of a group's assignment. It is `msPerMember` for each
- * member beyond `fromMembers`: 0 for 100 members, and 450 ms for 1,000. Computing the assignment of
- * a large group is expensive, so a burst of joins must not trigger one computation per member.
- */
-const ASSIGNMENT_DELAY = { fromMembers: 100, msPerMember: 0.5 };
-
-const ALL_TOPICS: TopicFilter = () => true;
-
-/** A group's view of the cluster's topics. */
-export interface GroupTopics {
-  /** Increases whenever the results of the other methods may have changed. */
-  readonly version: number;
-  find(name: string): SubscribedTopic | undefined;
-  /**
-   * Returns the names of the topics that match a regular expression, or `null` if it isn't resolved
-   * yet.
-   */
-  matching(pattern: string): readonly string[] | null;
-}
 
 /**
  * The persisted state of a consumer protocol group. It excludes the target assignment, which the
@@ -135,7 +115,7 @@ export interface ConsumerGroupDeps extends GroupDeps<SavedConsumers> {
 }
 
 /**
- * Owns the members and the assignment of one group. The coordinator calls it. Rejections throw
+ * Owns the members and the epoch of one group. The coordinator calls it. Rejections throw
  * {@link GroupError}.
  */
 export class ConsumerGroup implements Group {
@@ -144,17 +124,9 @@ export class ConsumerGroup implements Group {
   readonly id: string;
   readonly #deps: ConsumerGroupDeps;
   readonly #members: GroupMembers<Member>;
-  readonly #owners: Map<PartitionId, Member> = new Map();
+  readonly #target: TargetAssignment;
+  readonly #reconciler: Reconciler;
   #epoch: number;
-  /** The group epoch that the previous coordinator had persisted, or 0. */
-  #restoredEpoch = 0;
-  /** The {@link GroupTopics.version} at which the subscriptions were last resolved. */
-  #topicsVersion = -1;
-  #patterns: Set<string> = new Set();
-  /** Whether the target assignment must be recomputed. */
-  #isOutdated = false;
-  /** Earliest time at which the target assignment may be recomputed. */
-  #nextAssignmentMs = -Infinity;
   #deadlineMs = Infinity;
   #wasUsed: boolean;
   #isUnsaved = false;
@@ -167,6 +139,17 @@ export class ConsumerGroup implements Group {
     this.id = deps.groupId;
     this.#deps = deps;
     this.#members = new GroupMembers(deps.groupId);
+    this.#reconciler = new Reconciler({
+      groupEpoch: () => this.#epoch,
+      onChange: () => {
+        this.#isUnsaved = true;
+      },
+    });
+    this.#target = new TargetAssignment({
+      members: this.#members,
+      topics: deps.topics,
+      reconciler: this.#reconciler,
+    });
     this.#epoch = generation + 1;
     this.#wasUsed = generation > 0;
   }
@@ -188,19 +171,19 @@ export class ConsumerGroup implements Group {
         partitions: new Map(partitions),
         target: new Set(partitions.map(([id]) => id)),
       };
-      group.#addMember(member);
+      group.#members.add(member);
       group.#renewSession(member, nowMs);
-      if (pattern !== "") group.#patterns.add(pattern);
+      group.#target.addPattern(pattern);
     }
     group.#wasUsed = true;
-    group.#restoredEpoch = record.epoch;
+    group.#reconciler.restore(group.#members.values());
     return group;
   }
 
   get state(): "empty" | "reconciling" | "stable" {
     if (this.#members.size === 0) return "empty";
-    return !this.#isOutdated &&
-        [...this.#members.values()].every((member) => this.#isReconciled(member))
+    return !this.#target.isOutdated &&
+        [...this.#members.values()].every((member) => this.#reconciler.isReconciled(member))
       ? "stable"
       : "reconciling";
   }
@@ -235,7 +218,7 @@ export class ConsumerGroup implements Group {
 
   /** The regular expressions of all members. */
   get patterns(): ReadonlySet<string> {
-    return this.#patterns;
+    return this.#target.patterns;
   }
 
   get topics(): Set<string> {
@@ -258,9 +241,7 @@ export class ConsumerGroup implements Group {
 
   /** The assignor that most members prefer. */
   get assignor(): Assignor {
-    const names = this.#members.values().map(({ assignor }) => assignor);
-    const name = mostFrequent(names.filter((assignor) => assignor !== ""));
-    return ASSIGNORS.find((assignor) => assignor === name) ?? ASSIGNORS[0]!;
+    return this.#target.assignor;
   }
 
   /** The state to persist. */
@@ -333,11 +314,12 @@ export class ConsumerGroup implements Group {
     member.hasLongSession = request.hasLongSession ?? false;
     this.#renewSession(member, nowMs);
     this.#update(member, request);
-    if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
+    this.#maybeUpdateTarget(nowMs);
     const owned = request.owned === null ? null : new Set(request.owned);
-    if (isCurrent && !this.#isStable(member)) {
+    if (isCurrent && !this.#reconciler.isStable(member)) {
       if (hasReconnected) return reply(this.#deferReconciliation(member, { owned, nowMs }));
-      this.#reconcile(member, { owned, nowMs });
+      const { isRevoking } = this.#reconciler.reconcile(member, owned);
+      if (isRevoking) this.#startRebalanceTimeout(member, nowMs);
     }
     if (classic !== null) this.#startRebalanceTimeout(member, nowMs);
     if (isFullHeartbeat(request)) member.lastSent = null;
@@ -351,12 +333,7 @@ export class ConsumerGroup implements Group {
    */
   heartbeatClassic(request: ClassicRequest, nowMs: number): void {
     const member = this.#renewClassic(request, nowMs);
-    // An eager member stops consuming whenever it rejoins, so it waits until all its new partitions
-    // are free.
-    const isFree = (partition: PartitionId) => (this.#owners.get(partition) ?? member) === member;
-    const canAdvance = member.state === "unreleasedPartitions" &&
-      member.target.values().every(isFree);
-    if (member.epoch === this.#epoch && !canAdvance) return;
+    if (member.epoch === this.#epoch && !this.#reconciler.canAdvance(member)) return;
     this.#startRebalanceTimeout(member, nowMs);
     throw rebalancing();
   }
@@ -482,7 +459,7 @@ export class ConsumerGroup implements Group {
     if (existing !== undefined) return existing;
     this.requireCapacityFor(request);
     const member = newMember(info);
-    this.#addMember(member);
+    this.#members.add(member);
     this.#deps.onRebalance("joined", member);
     this.#isUnsaved = true;
     this.#wasUsed = true;
@@ -493,20 +470,15 @@ export class ConsumerGroup implements Group {
   #replace(old: Member, info: MemberInfo): Member {
     const member = { ...newMember(info), target: old.target };
     this.#members.remove(old);
-    this.#addMember(member);
-    for (const partition of old.partitions.keys()) this.#assignPartition(member, partition);
+    this.#members.add(member);
+    this.#reconciler.transfer(old, member);
     this.#isUnsaved = true;
     return member;
   }
 
   #leaveTemporarily(member: Member, nowMs: number): void {
     member.epoch = STATIC_LEAVE_EPOCH;
-    // It has stopped consuming, so the next owners needn't wait for its return.
-    for (const partition of member.partitions.keys()) {
-      if (!member.target.has(partition)) this.#releasePartition(member, partition);
-    }
-    member.state = "stable";
-    member.pendingRevocation = new Set();
+    this.#reconciler.suspend(member);
     member.expiresMs = nowMs + this.#sessionMs;
     member.revokeByMs = Infinity;
     this.#isUnsaved = true;
@@ -556,19 +528,11 @@ export class ConsumerGroup implements Group {
     if (isChanged) {
       if (member.epoch !== JOIN_EPOCH) this.#deps.onRebalance("subscriptionChanged", member);
       member.subscription = subscription;
-      if (pattern !== "") this.#patterns.add(pattern);
+      this.#target.addPattern(pattern);
       this.#isUnsaved = true;
     }
-    if (isChanged || member.epoch === JOIN_EPOCH) this.#isOutdated = true;
-    this.#checkTopics(member, request.isVisible);
-  }
-
-  /** Marks the target assignment as outdated if the topics or the member's ACLs have changed. */
-  #checkTopics(member: Member, isVisible: TopicFilter = ALL_TOPICS): void {
-    const isFiltered = member.subscription.pattern !== "" || member.classic !== null;
-    const hasAclChange = isFiltered && isVisible !== member.isVisible;
-    member.isVisible = isVisible;
-    if (hasAclChange || this.#topicsVersion !== this.#deps.topics.version) this.#isOutdated = true;
+    if (isChanged || member.epoch === JOIN_EPOCH) this.#target.markOutdated();
+    this.#target.checkTopics(member, request.isVisible);
   }
 
   /**
@@ -591,137 +555,14 @@ export class ConsumerGroup implements Group {
     return members.map(({ subscription }) => subscription);
   }
 
-  #lookUpTopics(): void {
-    const { topics: source } = this.#deps;
-    this.#topicsVersion = source.version;
-    this.#patterns = new Set();
-    // Members with the same subscription and ACLs share the result.
-    const found = new Map<TopicFilter, Map<Subscription, readonly SubscribedTopic[]>>();
-    for (const member of this.#members.values()) {
-      const { pattern, topics } = member.subscription;
-      if (pattern !== "") this.#patterns.add(pattern);
-      const isVisible = pattern === "" ? ALL_TOPICS : member.isVisible ?? this.#ownedFilter(member);
-      const bySubscription = found.getOrInsert(isVisible, new Map());
-      member.topics = bySubscription.getOrInsertComputed(member.subscription, () => {
-        const matching = pattern === "" ? [] : source.matching(pattern) ?? [];
-        const names = new Set([...topics, ...matching.filter(isVisible)]);
-        return [...names].flatMap((name) => source.find(name) ?? []);
-      });
-      if (member.classic === null) continue;
-      // JoinGroup isn't rejected for a topic that the user may not describe.
-      const visible = member.topics.filter(({ name }) => member.isVisible?.(name) ?? true);
-      if (visible.length < member.topics.length) member.topics = visible;
-      this.#holdRecreatedPartitions(member);
-    }
-  }
-
-  /**
-   * ⛔ Keeps a re-created topic's partitions from being consumed by two members. A classic member
-   * knows topics only by name. If it owned partition 2 of a deleted topic, it goes on to read
-   * partition 2 of the new topic with that name, which has another id and no owner.
-   *
-   * The coordinator no longer knows the deleted topic's name. It therefore makes the member the
-   * owner of partition 2 in each of its subscribed topics in which that partition has no owner,
-   * until the member rejoins.
-   */
-  #holdRecreatedPartitions(member: Member): void {
-    const topicIds = new Set(member.topics.map(({ id }) => id));
-    const stale = member.partitions.keys().map(parsePartitionId).filter(({ topicId }) =>
-      !topicIds.has(topicId)
-    );
-    const indexes = new Set(stale.map(({ index }) => index));
-    if (indexes.size === 0) return;
-    for (const topic of member.topics) {
-      for (let index = 0; index < topic.partitions; index++) {
-        if (!indexes.has(index)) continue;
-        const partition = partitionId(topic.id, index);
-        if (!this.#owners.has(partition)) this.#assignPartition(member, partition);
-      }
-    }
-  }
-
-  /**
-   * Returns a filter that matches only the topics in which the member owns partitions.
-   *
-   * ⛔ After a coordinator failover, a member's ACLs are unknown until its next heartbeat. This
-   * filter replaces them until then. Otherwise the member's subscription pattern could match a
-   * topic that its user may not describe.
-   */
-  #ownedFilter({ partitions }: Member): TopicFilter {
-    const ids = new Set([...partitions.keys()].map((id) => parsePartitionId(id).topicId));
-    return (name) => ids.has(this.#deps.topics.find(name)?.id ?? "");
-  }
-
-  /** Recomputes the target assignment, and increments the group epoch if it has changed. */
+  /** Recomputes an outdated target assignment, and increments the group epoch if it has changed. */
   #maybeUpdateTarget(nowMs: number): void {
-    if (nowMs < this.#nextAssignmentMs) return;
-    // Wait until all patterns are resolved. Otherwise a coordinator failover would revoke the
-    // matching topics.
-    if ([...this.#patterns].some((pattern) => this.#deps.topics.matching(pattern) === null)) {
-      return;
-    }
-    const extraMembers = Math.max(0, this.#members.size - ASSIGNMENT_DELAY.fromMembers);
-    this.#nextAssignmentMs = nowMs + extraMembers * ASSIGNMENT_DELAY.msPerMember;
-    this.#isOutdated = false;
-    const topicsChanged = this.#topicsVersion !== this.#deps.topics.version;
-    this.#lookUpTopics();
-    const members = [...this.#members.values()];
-    const subscribers = members.map(({ id, instanceId, target, topics }) => ({
-      id,
-      instanceId,
-      topics,
-      partitions: target,
-    }));
-    const assignment = assignPartitions(subscribers, this.assignor);
-    const isSame = members.every(({ id, target }) => areSame(assignment.get(id)!, target));
-    if (isSame) return;
+    const update = this.#target.maybeUpdate(nowMs);
+    if (update === null) return;
     // A change of the members is still unsaved, and has its own event.
-    if (topicsChanged && !this.#isUnsaved) this.#deps.onRebalance("topicsChanged");
-    for (const member of members) member.target = assignment.get(member.id)!;
+    if (update.topicsChanged && !this.#isUnsaved) this.#deps.onRebalance("topicsChanged");
     this.#epoch++;
     this.#isUnsaved = true;
-  }
-
-  /**
-   * Moves a member toward its target assignment. `owned` is the heartbeat's list of partitions, or
-   * `null` if it has none.
-   *
-   * ⛔ A revocation is never withdrawn, even if the partition returns to the member's target. The
-   * member receives it anew after it has confirmed the revocation. Otherwise:
-   *
-   * 1. The member owns A and B, and is told to keep only A. It is slow to revoke B.
-   * 2. B returns to its target. The member is told to keep A and B, and queues that assignment.
-   * 3. Another member joins, and is to receive B.
-   * 4. The member confirms the revocation of step 1, so B goes to the other member.
-   * 5. The member applies the assignment of step 2. Both members consume B, and both may commit.
-   */
-  #reconcile(
-    member: Member,
-    { owned, nowMs }: { owned: ReadonlySet<PartitionId> | null; nowMs: number },
-  ): void {
-    const toRevoke = [...member.partitions.keys()]
-      .filter((each) => !member.target.has(each) || this.#mayBeRevoking(member, each));
-    if (toRevoke.some((partition) => owned === null || owned.has(partition))) {
-      if (member.state !== "unrevokedPartitions") member.listedCountMin = member.partitions.size;
-      member.state = "unrevokedPartitions";
-      member.pendingRevocation = new Set(toRevoke);
-      // The member has completed one revocation, and gets the whole timeout for the next.
-      if (owned !== null && owned.size < member.listedCountMin) {
-        member.listedCountMin = owned.size;
-        member.revokeByMs = Infinity;
-      }
-      return this.#startRebalanceTimeout(member, nowMs);
-    }
-    for (const partition of toRevoke) this.#releasePartition(member, partition);
-    member.state = "stable";
-    member.pendingRevocation = new Set();
-    member.revokeByMs = Infinity;
-    member.epoch = this.#epoch;
-    for (const partition of member.target) {
-      const owner = this.#owners.get(partition);
-      if (owner === undefined) this.#assignPartition(member, partition);
-      else if (owner !== member) member.state = "unreleasedPartitions";
-    }
   }
 
   /**
@@ -758,18 +599,6 @@ export class ConsumerGroup implements Group {
     throw new GroupError("possiblyDelayed", text);
   }
 
-  /**
-   * Whether this coordinator or a previous one may have told the member to revoke the partition.
-   *
-   * Pending revocations are not persisted, but the group epoch is, and a revoking member is behind
-   * it. So a member that was behind at a failover must revoke all its partitions. Classic members
-   * and those that use HTTP needn't, because their lists include all that they may still consume.
-   */
-  #mayBeRevoking(member: Member, partition: PartitionId): boolean {
-    if (member.pendingRevocation.has(partition)) return true;
-    return member.epoch < this.#restoredEpoch && member.classic === null && !member.isHttp;
-  }
-
   /** Has no effect if the timeout is already running. */
   #startRebalanceTimeout(member: Member, nowMs: number): void {
     member.revokeByMs = Math.min(member.revokeByMs, nowMs + member.rebalanceTimeoutMs);
@@ -789,8 +618,8 @@ export class ConsumerGroup implements Group {
     this.requireClassicDetails(request);
     const member = this.#members.mustFind(request);
     this.#renewSession(member, nowMs);
-    this.#checkTopics(member, request.isVisible);
-    if (this.#isOutdated) this.#maybeUpdateTarget(nowMs);
+    this.#target.checkTopics(member, request.isVisible);
+    this.#maybeUpdateTarget(nowMs);
     return member;
   }
 
@@ -808,7 +637,7 @@ export class ConsumerGroup implements Group {
   #responseTo(member: Member, owned: ReadonlySet<PartitionId> | null): HeartbeatResult {
     const { id: memberId, epoch, isHttp, state } = member;
     const heartbeatMs = Math.min(
-      state === "unreleasedPartitions" || this.#isOutdated ? WAITING_HEARTBEAT_MS : Infinity,
+      state === "unreleasedPartitions" || this.#target.isOutdated ? WAITING_HEARTBEAT_MS : Infinity,
       valueOf(GROUP_SETTINGS.consumerHeartbeatMs, this.#deps.settings?.() ?? {}),
       isHttp ? HTTP_MEMBER.heartbeatMs : Infinity,
       Math.floor(this.#sessionMs / 2),
@@ -830,31 +659,6 @@ export class ConsumerGroup implements Group {
     return { memberId, epoch, heartbeatMs, partitions: mustSend ? [...partitions] : null };
   }
 
-  #isStable({ epoch, state }: Member): boolean {
-    return epoch === this.#epoch && state === "stable";
-  }
-
-  #isReconciled(member: Member): boolean {
-    return this.#isStable(member) && member.partitions.size === member.target.size;
-  }
-
-  #assignPartition(member: Member, partition: PartitionId): void {
-    member.partitions.set(partition, this.#epoch);
-    this.#owners.set(partition, member);
-    this.#isUnsaved = true;
-  }
-
-  #releasePartition(member: Member, partition: PartitionId): void {
-    member.partitions.delete(partition);
-    if (this.#owners.get(partition) === member) this.#owners.delete(partition);
-    this.#isUnsaved = true;
-  }
-
-  #addMember(member: Member): void {
-    this.#members.add(member);
-    for (const partition of member.partitions.keys()) this.#owners.set(partition, member);
-  }
-
   #removeAll(predicate: (member: Member) => boolean, nowMs: number): void {
     const removed = [...this.#members.values()].filter(predicate);
     if (removed.length === 0) return;
@@ -865,13 +669,11 @@ export class ConsumerGroup implements Group {
         ? "rebalanceTimeout"
         : "left";
       this.#deps.onRebalance(reason, member);
-      for (const partition of [...member.partitions.keys()]) {
-        this.#releasePartition(member, partition);
-      }
+      this.#reconciler.releaseAll(member);
       this.#members.remove(member);
     }
     this.#isUnsaved = true;
-    this.#isOutdated = true;
+    this.#target.markOutdated();
     this.#maybeUpdateTarget(nowMs);
   }
 
@@ -933,8 +735,4 @@ export class ConsumerGroup implements Group {
       else for (const done of this.#waiting.splice(0)) done(null);
     });
   }
-}
-
-function areSame<T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean {
-  return a.size === b.size && a.isSubsetOf(b);
 }

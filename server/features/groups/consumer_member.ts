@@ -1,6 +1,6 @@
 /**
- * The coordinator's state of one member of a consumer protocol group (KIP-848). `consumer_group.ts`
- * changes it.
+ * The coordinator's state of one member of a consumer protocol group (KIP-848). `consumer_group.ts`,
+ * `target_assignment.ts` and `reconciler.ts` change it.
  *
  * A member has one of Kafka's reconciliation states:
  *
@@ -100,4 +100,9 @@ export function newMember(info: MemberInfo): Member {
     expiresMs: Infinity,
     revokeByMs: Infinity,
   };
+}
+
+/** Whether both sets have the same partitions. */
+export function areSame<T>(a: ReadonlySet<T>, b: ReadonlySet<T>): boolean {
+  return a.size === b.size && a.isSubsetOf(b);
 }

@@ -27,12 +27,8 @@ import {
   type SyncRequest,
   validateSessionTimeout,
 } from "./classic_group.ts";
-import {
-  ConsumerGroup,
-  type ConsumerGroupDeps,
-  type GroupTopics,
-  type SavedConsumer,
-} from "./consumer_group.ts";
+import { ConsumerGroup, type ConsumerGroupDeps, type SavedConsumer } from "./consumer_group.ts";
+import type { GroupTopics } from "./target_assignment.ts";
 import { type ConsumerHeartbeat, JOIN_EPOCH } from "./consumer_heartbeat.ts";
 import {
   type ClassicDetails,

@@ -8,7 +8,7 @@
  */
 
 import type { SubscribedTopic } from "./assignor.ts";
-import type { GroupTopics } from "./consumer_group.ts";
+import type { GroupTopics } from "./target_assignment.ts";
 import type { DescribedShare, MemberInfo } from "./described_group.ts";
 import {
   type Group,

@@ -25,7 +25,7 @@ import {
   partitionId,
   type SubscribedTopic,
 } from "./assignor.ts";
-import type { GroupTopics } from "./consumer_group.ts";
+import type { GroupTopics } from "./target_assignment.ts";
 import { GroupError } from "./group_error.ts";
 
 /**
