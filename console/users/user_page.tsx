@@ -36,6 +36,7 @@ import {
   Select,
   Table,
   useAction,
+  useDraft,
   useShown,
 } from "../ui/mod.ts";
 import { aclEntryOf, aclsText, checkAcl, isSame, OPERATIONS_OF, targetText } from "./acls.ts";
@@ -55,15 +56,6 @@ export function UserPage({ name }: { name: string }): JSX.Element {
     setDialog(null);
     polled.refresh();
   };
-  const { problem, run: grant } = useAction(async (acl: AclBinding) => {
-    checkAcl(acl);
-    await request(apiPath(["users", name, "acls"]), {
-      method: "POST",
-      body: { add: [acl] },
-      version: polled.value!.version,
-    });
-    await polled.refresh();
-  });
   return (
     <ItemPage
       name={name}
@@ -82,7 +74,6 @@ export function UserPage({ name }: { name: string }): JSX.Element {
     >
       {(user) => (
         <div class="scroll">
-          {problem !== null && <Notice isWarning>{problem}</Notice>}
           <AclTable acls={user.acls} onRemove={setDialog} />
           {shared.length > 0 && (
             <p>
@@ -92,7 +83,7 @@ export function UserPage({ name }: { name: string }): JSX.Element {
               {aclsText(shared)}.
             </p>
           )}
-          <NewAcl acls={user.acls} onAdd={grant} />
+          <NewAcl user={user} onAdded={polled.refresh} />
           <Quotas quota={user.quota} />
           {dialog === "password" && <PasswordDialog user={user} onClose={close} />}
           {dialog === "remove" && <RemoveDialog user={user} onClose={close} />}
@@ -155,34 +146,42 @@ function AclTable(
   );
 }
 
-function NewAcl(
-  { onAdd, acls }: { acls: readonly AclBinding[]; onAdd: (acl: AclBinding) => void },
-): JSX.Element {
+/** `onAdded` resolves when `user` has been polled again. */
+function NewAcl({ onAdded, user }: { user: User; onAdded: () => Promise<void> }): JSX.Element {
   const [chosen, setOperation] = useState<AclBinding["operation"]>("read");
   const [resource, setResource] = useState<AclBinding["resource"]>("topic");
-  const [name, setName] = useState("");
+  const [name, setName, version] = useDraft("", {
+    isEmpty: (name) => name === "",
+    version: user.version,
+  });
   const operations = OPERATIONS_OF[resource];
   const operation = operations.includes(chosen) ? chosen : operations[0]!;
   const acl = aclEntryOf(operation, resource, name);
-  const add = (event: Event) => {
-    event.preventDefault();
-    onAdd(acl);
+  const { isBusy, problem, run: add } = useAction<Event>(async () => {
+    checkAcl(acl);
+    const path = apiPath(["users", user.name, "acls"]);
+    await request(path, { method: "POST", body: { add: [acl] }, version });
+    await onAdded();
     setName("");
-  };
+  });
   return (
-    <form class="new-acl" onSubmit={add}>
+    <form class="new-acl" aria-busy={isBusy} onSubmit={add}>
       <Select label="Operation" options={operations} value={operation} onChange={setOperation} />
       <Select label="Resource" options={RESOURCES} value={resource} onChange={setResource} />
       {resource !== "cluster" && (
         <Input
           required
+          readOnly={isBusy}
           aria-label="Name"
           placeholder="orders, shop.* or *"
           value={name}
           onText={setName}
         />
       )}
-      <button type="submit" disabled={acls.some((other) => isSame(other, acl))}>Grant</button>
+      <button type="submit" disabled={isBusy || user.acls.some((other) => isSame(other, acl))}>
+        Grant
+      </button>
+      {problem !== null && <Notice isWarning>{problem}</Notice>}
     </form>
   );
 }

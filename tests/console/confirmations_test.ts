@@ -234,7 +234,7 @@ async function use(
     await confirm("applied");
   });
 
-  await step("revokes one right, and changes only the user that it showed", async () => {
+  await step("revokes one right", async () => {
     const users = usersBy(client);
     for (const name of ["root", "rita"]) await users.setPassword(name, "sesame");
     await users.grant("root", [{ operation: "alter", resource: "cluster", name: "" }]);
@@ -250,9 +250,31 @@ async function use(
     await assertUsable(page, "revoke");
     await confirm("applied");
     assert.deepEqual((await client.http<User>("GET /v1/users/rita")).acls, [rights[1]]);
+  });
+
+  await step("keeps a refused grant, and is busy while it grants", async () => {
+    const field = page.getByLabel("Name");
+    const grant = page.getByRole("button", { name: "Grant", exact: true });
+    await field.fill("c");
+    await usersBy(client).grant("rita", [{ operation: "write", resource: "topic", name: "other" }]);
+    await page.getByRole("cell", { name: "topic other", exact: true }).waitFor(); // A poll has seen it.
+    await grant.click();
+    await page.getByText("nothing was done").waitFor();
+    assert.equal(await field.inputValue(), "c");
+    const sent = Promise.withResolvers<{ continue(): Promise<void> }>();
+    await page.route(/acls$/, sent.resolve, { times: 1 });
+    await grant.click();
+    await page.locator("form[aria-busy=true]").waitFor();
+    assert.deepEqual([await field.isEditable(), await grant.isEnabled()], [false, false]);
+    await (await sent.promise).continue();
+    await page.getByRole("cell", { name: "topic c", exact: true }).waitFor();
+    assert.equal(await page.getByText("nothing was done").count(), 0);
+  });
+
+  await step("changes only the user that it showed", async () => {
     await goTo("users/rita");
     await open("Remove…", "closes the user's sessions");
-    await users.grant("rita", rights);
+    await usersBy(client).grant("rita", [{ operation: "read", resource: "topic", name: "a" }]);
     await confirm("refused");
     await goTo("users/rita");
     await open("Change password…", "Sessions that used");
