@@ -16,6 +16,10 @@ import {
 import { asRequestError } from "../api/request.ts";
 import { PollStatusContext, useRevision } from "../api/polling.ts";
 
+/** Replaces "nothing was done" if a retry may conflict with its own first attempt. */
+const MAYBE_APPLIED = "Your previous attempt got no answer, but has probably taken effect: " +
+  "something has changed since. To be sure, check the result, or submit again.";
+
 /** Listens for an event while the component is mounted. Calls the listener of the latest render. */
 export function useListener<E extends Event>(
   target: EventTarget,
@@ -43,17 +47,24 @@ export function useAction<Input>(
   const [isBusy, setBusy] = useState(false);
   // The second click of a double click can come before the render that disables the button.
   const isRunning = useRef(false);
+  /** Whether the node may have applied a run that has failed since the last success. */
+  const isInDoubt = useRef(false);
   const run = async (input: Input) => {
     if (input instanceof Event) input.preventDefault();
     if (isRunning.current) return;
     isRunning.current = true;
     setBusy(true);
     setProblem(null);
-    await action(input).catch(async (cause) => {
-      const { code, message } = asRequestError(cause);
+    try {
+      await action(input);
+      isInDoubt.current = false;
+    } catch (cause) {
+      const { code, message, status: httpStatus } = asRequestError(cause);
       if (code === "changed") await status.revise();
-      setProblem(message);
-    });
+      setProblem(code === "changed" && isInDoubt.current ? MAYBE_APPLIED : message);
+      if (code === "changed") isInDoubt.current = false;
+      if (code === "unreachable" || httpStatus >= 500) isInDoubt.current = true;
+    }
     isRunning.current = false;
     setBusy(false);
   };

@@ -271,6 +271,23 @@ async function use(
     assert.equal(await page.getByText("nothing was done").count(), 0);
   });
 
+  await step("doesn't deny a password change whose response was lost", async () => {
+    await open("Change password…", "Sessions that used");
+    for (const label of ["Password", "Repeat it"]) await dialog.getByLabel(label).fill("lost");
+    await page.route(/users\/rita$/, async (route) => {
+      if (route.request().method() !== "PUT") return await route.continue();
+      await route.fetch();
+      await route.abort();
+    });
+    await dialog.locator("[type=submit]").click();
+    await dialog.getByText("not responding").waitFor();
+    await page.unrouteAll();
+    for (const text of ["has probably taken effect", "The new password is in effect"]) {
+      await dialog.locator("[type=submit]").click();
+      await dialog.getByText(text).waitFor();
+    }
+  });
+
   await step("changes only the user that it showed", async () => {
     await goTo("users/rita");
     await open("Remove…", "closes the user's sessions");
