@@ -115,9 +115,8 @@ function Pages(
   const cluster = usePolled<Cluster>(isPolled ? apiPath(["cluster"]) : null, CLUSTER_REFRESH_MS);
   useClusterHistory(history, cluster.value);
   const isSuperuser = mayOf(acls)("alter", "cluster");
-  // Offer a login to anonymous users with limited access, because the node doesn't ask them to log
-  // in. A cluster without users has no login.
-  const canLogIn = session !== null && user === null && !isSuperuser;
+  // Offer a login to anonymous users, because the node doesn't ask those with any ACL to log in.
+  const canLogIn = session !== null && user === null && !session.isClusterOpen;
   return (
     <HistoryContext.Provider value={history}>
       <Shell

@@ -40,6 +40,7 @@ import {
   useShown,
 } from "../ui/mod.ts";
 import { aclEntryOf, aclsText, checkAcl, isSame, OPERATIONS_OF, targetText } from "./acls.ts";
+import { GrantWarning, grantWarningOf } from "./grant_warning.tsx";
 
 const REFRESH_MS = 10_000;
 
@@ -157,32 +158,50 @@ function NewAcl({ onAdded, user }: { user: User; onAdded: () => Promise<void> })
   const operations = OPERATIONS_OF[resource];
   const operation = operations.includes(chosen) ? chosen : operations[0]!;
   const acl = aclEntryOf(operation, resource, name);
-  const { isBusy, problem, run: add } = useAction<Event>(async () => {
-    checkAcl(acl);
+  const warning = grantWarningOf(user, useContext(SessionContext));
+  const [isAsking, setAsking] = useState(false);
+  const grant = async () => {
     const path = apiPath(["users", user.name, "acls"]);
     await request(path, { method: "POST", body: { add: [acl] }, version });
     await onAdded();
+    setAsking(false);
     setName("");
+  };
+  const { isBusy, problem, run: add } = useAction<Event>(async () => {
+    checkAcl(acl);
+    if (warning === null) await grant();
+    else setAsking(true);
   });
   return (
-    <form class="new-acl" aria-busy={isBusy} onSubmit={add}>
-      <Select label="Operation" options={operations} value={operation} onChange={setOperation} />
-      <Select label="Resource" options={RESOURCES} value={resource} onChange={setResource} />
-      {resource !== "cluster" && (
-        <Input
-          required
-          readOnly={isBusy}
-          aria-label="Name"
-          placeholder="orders, shop.* or *"
-          value={name}
-          onText={setName}
+    <>
+      <form class="new-acl" aria-busy={isBusy} onSubmit={add}>
+        <Select label="Operation" options={operations} value={operation} onChange={setOperation} />
+        <Select label="Resource" options={RESOURCES} value={resource} onChange={setResource} />
+        {resource !== "cluster" && (
+          <Input
+            required
+            readOnly={isBusy}
+            aria-label="Name"
+            placeholder="orders, shop.* or *"
+            value={name}
+            onText={setName}
+          />
+        )}
+        <button type="submit" disabled={isBusy || user.acls.some((other) => isSame(other, acl))}>
+          Grant
+        </button>
+        {problem !== null && <Notice isWarning>{problem}</Notice>}
+      </form>
+      {isAsking && warning !== null && (
+        <GrantWarning
+          acls={[acl]}
+          name={user.name}
+          warning={warning}
+          onClose={() => setAsking(false)}
+          onSubmit={grant}
         />
       )}
-      <button type="submit" disabled={isBusy || user.acls.some((other) => isSame(other, acl))}>
-        Grant
-      </button>
-      {problem !== null && <Notice isWarning>{problem}</Notice>}
-    </form>
+    </>
   );
 }
 

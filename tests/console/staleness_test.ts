@@ -112,6 +112,8 @@ async function use(
     await assertUsable(page, "grant");
     await dialog.getByPlaceholder("orders or").fill("x".repeat(200));
     await button("Grant").click();
+    await dialog.getByText("Nobody can log in as bob").waitFor();
+    await button("Grant anyway").click();
     await main.getByText("Quotas").waitFor();
     await page.setViewportSize({ width: 390, height: 800 });
     const { width, x } = (await page.getByRole("button", { name: "Revoke" }).boundingBox())!;
@@ -142,6 +144,24 @@ async function use(
     await users.setPassword("rita", "another");
     await main.getByText("your password was changed").waitFor();
     await assertUsable(page, "session-ended");
+  });
+
+  await step("asks before it opens the cluster, and then says so on a phone", async () => {
+    await logIn("root");
+    await open("users");
+    await button("Grant access").click();
+    await dialog.getByLabel("Name").fill("anonymous");
+    await dialog.getByLabel("ACLs").selectOption("Superuser");
+    await button("Grant").click();
+    await dialog.getByText("Everybody who can reach a node").waitFor();
+    await button("Cancel").click();
+    await button("Grant").click();
+    await button("Grant anyway").click();
+    await main.getByText("Quotas").waitFor();
+    await page.setViewportSize({ width: 390, height: 800 });
+    await button("root").click();
+    await page.getByRole("navigation").getByText("unauthenticated clients have access").waitFor();
+    await button("Log in").waitFor();
   });
 
   assert.deepEqual(browser.problems, []);
