@@ -57,7 +57,9 @@ export function isPathName(name: string): boolean {
 
 /** Returns a condition on a JSON field. The value is quoted if a part of it looks like syntax. */
 export function conditionOf(path: string, operator: string, value: string): string {
-  return path + operator + (/^[<>~=!\s"']|\s$|[=<>]/.test(value) ? `"${value}"` : value);
+  if (!/^[<>~=!\s"']|\s$|[=<>]/.test(value)) return path + operator + value;
+  const quote = /" +(and|or|&&|\|\|) /i.test(value) ? "'" : '"';
+  return path + operator + quote + value + quote;
 }
 
 /** Collects the field paths and header names of the latest messages. */

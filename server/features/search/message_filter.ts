@@ -197,8 +197,10 @@ function folded(text: string, needsFolding: RegExp): string {
 export function isCondition(text: string): boolean {
   const [, path, , operand = ""] = CONDITION.exec(text) ?? [];
   if (path === undefined || parseJsonPath(path) === null) return false;
-  const isQuoted = /^(["']).*\1$/s.test(operand.trim()) &&
-    !/["'] +(and|or|&&|\|\|) /i.test(operand);
+  const [, quote, inner = ""] = /^(["'])(.*)\1$/s.exec(operand.trim()) ?? [];
+  // Only the quote that opens the operand can close it.
+  const isQuoted = quote !== undefined &&
+    !new RegExp(`${quote} +(and|or|&&|\\|\\|) `, "i").test(inner);
   return isQuoted || !/( (and|or) |&&|\|\|) *\S+ *(!=|[=<>])/i.test(operand);
 }
 

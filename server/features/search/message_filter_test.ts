@@ -1,5 +1,11 @@
 import assert from "node:assert/strict";
-import { CONDITION, filterOf, type FilterQuery, type Verdict } from "./message_filter.ts";
+import {
+  CONDITION,
+  filterOf,
+  type FilterQuery,
+  isCondition,
+  type Verdict,
+} from "./message_filter.ts";
 
 const ENCODER = new TextEncoder();
 
@@ -86,6 +92,15 @@ Deno.test("filterOf() compares decimals exactly, regardless of notation", () => 
   ];
   for (const [condition, expected] of cases) {
     assert.equal(fits({ field: [condition] }, value), expected, condition);
+  }
+});
+
+Deno.test("isCondition() accepts a quoted value that looks like two conditions", () => {
+  const value = "name = 'Bob' AND age > 3";
+  assert.ok(isCondition(`sql="${value}"`));
+  assert.equal(fits({ field: [`sql="${value}"`] }, JSON.stringify({ sql: value })), true);
+  for (const text of [`sql=${value}`, `a='x' AND b='y'`, `a="x" or b="y"`]) {
+    assert.ok(!isCondition(text), text);
   }
 });
 
