@@ -39,7 +39,7 @@ import { isPlainSegment } from "../client/common/api_path.ts";
 
 const CLUSTER_REFRESH_MS = 5000;
 /** The session is polled because a superuser may change the user's ACLs or close the session. */
-const SESSION_REFRESH_MS = 30_000;
+const SESSION_REFRESH_MS = 5000;
 
 /** Starts afresh after each login and logout, without waiting for a poll of the session. */
 function Console(): JSX.Element {

@@ -12,7 +12,7 @@ import { Logo } from "./logo.tsx";
 
 const ENDINGS = {
   elsewhere:
-    "Your session has ended. It expired, you logged out in another tab, or your password was changed.",
+    "Your session has ended. It expired, you logged out in another tab, your password was changed, or your user was removed.",
   inThisBrowser:
     "This browser is logged out, but the cluster could not record that. A copy of its cookie works until the session expires, or your password is changed.",
 } as const;

@@ -62,6 +62,9 @@ export function Shell(
   };
   useEffect(() => {
     document.title = title === "" ? "Walrus" : `${title} – Walrus`;
+    return () => {
+      document.title = "Walrus";
+    };
   }, [title]);
   return (
     <>
