@@ -43,6 +43,11 @@ export function Dialog(props: DialogProps): JSX.Element {
     // The browser restores the focus only when a dialog is closed, not when it is removed.
     return () => queueMicrotask(() => opener?.focus());
   }, []);
+  // A button that is disabled or removed loses the focus.
+  useLayoutEffect(() => {
+    if (isBusy || element.current!.contains(document.activeElement)) return;
+    element.current!.querySelector("button")?.focus();
+  }, [isBusy, action]);
   return (
     <dialog
       ref={element}

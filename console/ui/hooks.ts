@@ -37,11 +37,11 @@ export function useListener<E extends Event>(
 
 /**
  * Runs an action, such as a form's request, one at a time. An event as input loses its default.
- * `problem` is the error message of the last run, or `null`.
+ * `problem` is the error message of the last run, or `null`. `dismiss` clears it.
  */
 export function useAction<Input>(
   action: (input: Input) => Promise<void>,
-): { run: (input: Input) => void; isBusy: boolean; problem: string | null } {
+): { run: (input: Input) => void; isBusy: boolean; problem: string | null; dismiss: () => void } {
   const [problem, setProblem] = useState<string | null>(null);
   const status = useContext(PollStatusContext);
   const [isBusy, setBusy] = useState(false);
@@ -68,7 +68,7 @@ export function useAction<Input>(
     isRunning.current = false;
     setBusy(false);
   };
-  return { run, isBusy, problem };
+  return { run, isBusy, problem, dismiss: () => setProblem(null) };
 }
 
 /**

@@ -24,6 +24,7 @@ export function ItemPage<T>(
     children: (value: T) => ComponentChildren;
   },
 ): JSX.Element {
+  const isDeleted = value !== null && error?.status === 404;
   return (
     <div class="page">
       <header class="page-head">
@@ -33,9 +34,11 @@ export function ItemPage<T>(
           {name}
         </h1>
         {value !== null && summary !== undefined && <span class="quiet">{summary(value)}</span>}
-        {value !== null && actions !== undefined && <span class="actions">{actions}</span>}
+        {value !== null && !isDeleted && actions !== undefined && (
+          <span class="actions">{actions}</span>
+        )}
       </header>
-      {value !== null && list !== undefined && error?.status === 404 && (
+      {isDeleted && list !== undefined && (
         <Notice isWarning>This {list.slice(0, -1)} was deleted.</Notice>
       )}
       {value !== null

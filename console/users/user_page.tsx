@@ -5,7 +5,7 @@
  */
 
 import type { JSX } from "preact";
-import { useContext, useState } from "preact/hooks";
+import { useContext, useEffect, useState } from "preact/hooks";
 import {
   EVERYONE,
   isUserName,
@@ -20,6 +20,7 @@ import {
   SessionContext,
   usePolled,
   type User,
+  type UserPage as UserList,
 } from "../api/mod.ts";
 import {
   bytesText,
@@ -47,12 +48,13 @@ const REFRESH_MS = 10_000;
 /** Shows and edits a user's ACLs, changes the password, and removes the user. */
 export function UserPage({ name }: { name: string }): JSX.Element {
   const polled = usePolled<User>(apiPath(["users", name]), REFRESH_MS);
-  const everyone = usePolled<User>(
-    RESERVED_PRINCIPALS.includes(name) ? null : apiPath(["users", EVERYONE]),
+  // A request for that principal would count as this client's error while it has no ACLs.
+  const everyone = usePolled<UserList>(
+    RESERVED_PRINCIPALS.includes(name) ? null : apiPath(["users"], { search: EVERYONE }),
     REFRESH_MS,
   );
   const [dialog, setDialog] = useState<"password" | "remove" | AclBinding | null>(null);
-  const shared = everyone.error === null ? everyone.value?.acls ?? [] : [];
+  const shared = everyone.value?.users.find(({ name }) => name === EVERYONE)?.acls ?? [];
   const close = () => {
     setDialog(null);
     polled.refresh();
@@ -84,7 +86,9 @@ export function UserPage({ name }: { name: string }): JSX.Element {
               {aclsText(shared)}.
             </p>
           )}
-          <NewAcl user={user} onAdded={polled.refresh} />
+          {polled.error?.status !== 404 && (
+            <NewAcl user={user} isCovered={dialog !== null} onAdded={polled.refresh} />
+          )}
           <Quotas quota={user.quota} />
           {dialog === "password" && <PasswordDialog user={user} onClose={close} />}
           {dialog === "remove" && <RemoveDialog user={user} onClose={close} />}
@@ -147,8 +151,13 @@ function AclTable(
   );
 }
 
-/** `onAdded` resolves when `user` has been polled again. */
-function NewAcl({ onAdded, user }: { user: User; onAdded: () => Promise<void> }): JSX.Element {
+function NewAcl({ isCovered, onAdded, user }: {
+  user: User;
+  /** Whether a dialog for another change is open. */
+  isCovered: boolean;
+  /** Resolves when `user` has been polled again. */
+  onAdded: () => Promise<void>;
+}): JSX.Element {
   const [chosen, setOperation] = useState<AclBinding["operation"]>("read");
   const [resource, setResource] = useState<AclBinding["resource"]>("topic");
   const [name, setName, version] = useDraft("", {
@@ -167,11 +176,12 @@ function NewAcl({ onAdded, user }: { user: User; onAdded: () => Promise<void> })
     setAsking(false);
     setName("");
   };
-  const { isBusy, problem, run: add } = useAction<Event>(async () => {
+  const { dismiss, isBusy, problem, run: add } = useAction<Event>(async () => {
     checkAcl(acl);
     if (warning === null) await grant();
     else setAsking(true);
   });
+  useEffect(dismiss, [isCovered]);
   return (
     <>
       <form class="new-acl" aria-busy={isBusy} onSubmit={add}>
