@@ -33,7 +33,7 @@ import {
 import { DeadLetters, QueueActions } from "./queue_operations.tsx";
 import { pathOf } from "../dead_letters/mod.ts";
 import { QueueSettings } from "./queue_settings.tsx";
-import { COUNT_COLUMNS, warningsOf } from "./queues_page.tsx";
+import { COUNT_COLUMNS, DeleteQueueDialog, mayDelete, warningsOf } from "./queues_page.tsx";
 import { Jobs } from "./queue_jobs.tsx";
 import { heldJobsText } from "../../server/common/message_count.ts";
 
@@ -49,7 +49,9 @@ const LINES = [
 
 /** Shows a queue's counts, workers, jobs and dead letters. */
 export function QueuePage({ name, topic }: { name: string; topic: string }): JSX.Element {
-  const isWorker = mayWork(useMay(), { name, topic });
+  const may = useMay();
+  const isWorker = mayWork(may, { name, topic });
+  const [isDeleting, setDeleting] = useState(false);
   const path = ["topics", topic, "queues", name];
   const polled = usePolled<QueueDetails>(apiPath(path), REFRESH_MS);
   const [changes, setChanges] = useState(0);
@@ -62,11 +64,20 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
     { isEmpty: (edits) => Object.keys(edits).length === 0, version: polled.value?.version },
   );
   const tab = useRoute().query.get("tab") ?? "";
-  const actions = isWorker && polled.value && (
-    <QueueActions
-      queue={polled.value}
-      onChange={close}
-    />
+  const actions = polled.value && (
+    <>
+      {isWorker && <QueueActions queue={polled.value} onChange={close} />}
+      {mayDelete(may, polled.value) && (
+        <button type="button" onClick={() => setDeleting(true)}>Delete…</button>
+      )}
+      {isDeleting && (
+        <DeleteQueueDialog
+          queue={polled.value}
+          next={["queues"]}
+          onClose={() => setDeleting(false)}
+        />
+      )}
+    </>
   );
   return (
     <ItemPage
@@ -95,7 +106,7 @@ export function QueuePage({ name, topic }: { name: string; topic: string }): JSX
               <div class="scroll queue">
                 {warningsOf(queue).map((text) => <Notice key={text} isWarning>{text}</Notice>)}
                 {queue.behindTransaction > 0 && <HeldJobs queue={queue} />}
-                <Table columns={COUNT_COLUMNS} rows={[queue]} />
+                <Table kind="queue-counts" columns={COUNT_COLUMNS} rows={[queue]} />
                 <QueueChart queue={queue} />
                 {queue.workers.length > 0 && <h2>Workers</h2>}
                 {queue.workers.length > 0 && (

@@ -32,6 +32,7 @@ import {
   ItemPage,
   linkTo,
   RequestDialog,
+  type RequestDialogProps,
   SearchField,
   Table,
   useRoute,
@@ -65,6 +66,7 @@ export function QueuesPage(): JSX.Element {
       name === selected?.queue.name && topic === selected.queue.topic
     ) ?? selected?.queue;
   const may = useMay();
+  const mayCreate = may("read", "group") && may("read", "topic");
   const close = () => {
     choose(null);
     polled.refresh();
@@ -81,7 +83,7 @@ export function QueuesPage(): JSX.Element {
             value={search}
             onChange={(search) => go(linkTo(["queues"], { search }), { replaceHistory: true })}
           />
-          {may("read", "group") && may("read", "topic") && (
+          {mayCreate && (
             <button
               type="button"
               class="primary"
@@ -99,8 +101,8 @@ export function QueuesPage(): JSX.Element {
             ? (
               <Empty title={search === "" ? "No queues yet" : `No queues match “${search}”`}>
                 <p>
-                  Create a queue here. One also appears when a worker or a share group first
-                  consumes from a topic.
+                  {mayCreate && "Create a queue here. "}
+                  A queue appears when a worker or a share group first consumes from a topic.
                 </p>
               </Empty>
             )
@@ -117,7 +119,7 @@ export function QueuesPage(): JSX.Element {
             )}
           {isCreating && <NewQueueDialog onClose={() => setCreating(false)} />}
           {selected?.action === "redrive" && <RedriveAllDialog queue={current!} onClose={close} />}
-          {selected?.action === "delete" && <DeleteDialog queue={current!} onClose={close} />}
+          {selected?.action === "delete" && <DeleteQueueDialog queue={current!} onClose={close} />}
         </>
       )}
     </ItemPage>
@@ -149,7 +151,7 @@ function columnsOf(may: May, choose: (choice: Choice) => void): Column<Queue>[] 
           Redrive…
         </button>
       )}
-      {may("delete", "group", queue.name) && may("read", "topic", queue.topic) && (
+      {mayDelete(may, queue) && (
         <button
           type="button"
           onClick={() => choose({ queue, action: "delete" })}
@@ -190,13 +192,16 @@ export function warningsOf(
   ].flatMap((text) => text || []);
 }
 
-interface DialogProps {
-  queue: Queue;
-  onClose: () => void;
+/** Whether the user may delete the queue. */
+export function mayDelete(may: May, { name, topic }: Pick<Queue, "name" | "topic">): boolean {
+  return may("delete", "group", name) && may("read", "topic", topic);
 }
 
-function DeleteDialog({ onClose, ...props }: DialogProps): JSX.Element {
-  const queue = useShown(props.queue);
+/** Confirms the deletion of a queue. */
+export function DeleteQueueDialog(
+  { queue: latest, ...props }: { queue: Queue } & Pick<RequestDialogProps, "next" | "onClose">,
+): JSX.Element {
+  const queue = useShown(latest);
   return (
     <RequestDialog
       title={`Delete queue ${queue.name} of ${queue.topic}?`}
@@ -204,7 +209,7 @@ function DeleteDialog({ onClose, ...props }: DialogProps): JSX.Element {
       method="DELETE"
       path={pathOf(queue)}
       version={identityOf(queue.version)}
-      onClose={onClose}
+      {...props}
     >
       <p>
         This deletes its delivery state, with {queueLossText(queue)}.

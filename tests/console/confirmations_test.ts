@@ -219,6 +219,12 @@ async function use(
     assert.equal((await queue()).available, 4);
   });
 
+  await step("deletes a queue from its page", async () => {
+    await open("Delete…", "This deletes its delivery state");
+    await confirm("applied");
+    await assert.rejects(queue());
+  });
+
   await step("doesn't abort the producer's next transaction", async () => {
     const begin = () =>
       openTransaction(Number(clientAddress.split(":")[1]), { id: "importer", topic: "orders" });
