@@ -182,6 +182,7 @@ function ValuePreview(
   { format, value }: { value: Bytes | null; format: Format | null },
 ): JSX.Element {
   if (value === null) return <i>no value</i>;
+  if (value === "") return <i>empty</i>;
   const { text } = decode(value, format);
   const json = text.length <= PARSED_CHARACTERS_MAX ? objectOf(text) : undefined;
   // Parsing would hide `{}`, sort numeric names, and drop a repeated one.

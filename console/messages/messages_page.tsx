@@ -84,7 +84,8 @@ export function MessagesPage({ topic }: { topic: TopicDetails }): JSX.Element {
   const isReconnecting = useLiveFeed(window, view, isLive && !isHidden);
   const show = (change: Partial<View>) => {
     const next = { ...view, ...change };
-    const live = isLive && next.start.at === "newest" && next.until === "" ? 1 : undefined;
+    const isJump = change.start !== undefined && change.start.at !== "newest";
+    const live = isLive && !isJump && next.until === "" ? 1 : undefined;
     // Don't add a browser history entry for each pause in typing.
     const replaceHistory =
       (view.filter !== "" && next.filter !== "" && view.filter !== next.filter) ||

@@ -30,7 +30,7 @@ export function retentionText({ isCompacted, retention: { bytes, messages, ms } 
     ...(isCompacted ? ["compacted"] : []),
     ...(ms === null ? [] : [durationText(ms)]),
     ...(bytes === null ? [] : [bytesText(bytes)]),
-    ...(messages === null ? [] : [`${count(messages)} messages`]),
+    ...(messages === null ? [] : [counted(messages, "message")]),
   ].join(", ") || "unlimited";
 }
 

@@ -370,6 +370,9 @@ async function useMessages(
     await client.put("short", "second");
     await row("second").first().waitFor();
     await page.getByText("2 messages shown").waitFor();
+    await page.getByRole("searchbox").fill("second");
+    await found(1, "2");
+    await button("Pause").waitFor();
     await page.goto(previousUrl);
   });
 
