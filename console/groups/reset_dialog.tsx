@@ -68,11 +68,11 @@ export function ResetDialog(
 function Changes(
   { changes, partitions }: Pick<GroupChanges, "changes"> & { partitions: GroupDetails["offsets"] },
 ): JSX.Element {
-  // Without a committed offset, the lag counts from the log start offset.
+  // The lag counts from the log start offset, unless the committed offset is beyond it.
   const starts = new Map(partitions.map((each) => [each.partition, each.endOffset! - each.lag!]));
   const moves = changes.map((each) => ({
     ...each,
-    from: each.from ?? starts.get(each.partition) ?? 0,
+    from: Math.max(each.from ?? 0, starts.get(each.partition) ?? 0),
   }));
   const isChanged = changes.some(({ from, to }) => from !== to);
   const newCount = changes.filter(({ from }) => from === null).length;

@@ -113,6 +113,11 @@ async function use(
     await produce("orders", 2);
     await confirm("applied");
     assert.equal((await client.http<TopicDetails>("GET /v1/topics/orders")).messageCount, 2);
+    await goTo("groups/billing");
+    await open("Reset…", "Reset to");
+    await dialog.getByText("Latest").click();
+    await dialog.getByText("skips up to 2 messages").waitFor();
+    await goTo("topics/orders/settings");
     await open("Delete…", "group billing loses up to 2");
     await dialog.getByLabel("Type orders").fill("orders");
     await client.http("DELETE /v1/topics/orders");
