@@ -108,11 +108,11 @@ function Blocked({ groups, partitions, waiting }: Transaction): JSX.Element {
       </span>
     ));
   const rowOf = (partition: string) => {
-    const topic = partition.split("/")[0]!;
+    const [topic = "", index = "0"] = partition.split("/");
     const row = waiting.find((each) => each.partition === partition);
     return (
       <li key={partition}>
-        <a href={linkTo(["topics", topic])}>{partition}</a>
+        <a href={linkTo(["topics", topic])}>{topic}/{index}</a>
         {row && <span class="quiet">{` · ${counted(row.messageCount, "unstable message")}`}</span>}
         {links(", blocking ", row?.groups ?? [], ["groups"])}
         {links(", holding the jobs of ", row?.queues ?? [], ["queues", topic])}

@@ -346,9 +346,9 @@ async function useConsole(
     await page.getByRole("link", { name: "Transactions" }).click();
     await page.getByText("No open transactions").waitFor();
     await openTransaction(clientPorts[0]!, { id: "importer", topic: "orders" });
-    await row(/importer.*orders · 1 unstable message\s*Abort/).waitFor();
+    await row(/importer.*orders\/0 · 1 unstable message\s*Abort/).waitFor();
     await client.commit("orders", 1005, { group: "billing" });
-    await row(/importer.*orders · 1 unstable message, blocking billing/).waitFor();
+    await row(/importer.*orders\/0 · 1 unstable message, blocking billing/).waitFor();
   });
 
   await step("redrives a dead letter, releases a job, and dead-letters another", async () => {
