@@ -127,6 +127,7 @@ export function Settings({ draft: [update, setUpdate, version], nodeCount, onCha
                 onText={edit("partitions", topic.partitionCount)}
               />
             )}
+          {update.partitions !== undefined && <small>Now: {topic.partitionCount}</small>}
         </SettingRow>
         <SettingRow
           name={REPLICATION_FACTOR}
@@ -143,6 +144,7 @@ export function Settings({ draft: [update, setUpdate, version], nodeCount, onCha
               onChange={edit("replicationFactor", topic.replicationFactor)}
             />
           )}
+          {update.replicationFactor !== undefined && <small>Now: {topic.replicationFactor}</small>}
         </SettingRow>
         <SettingRows
           settings={topic.settings.filter(({ name }) => name !== REPLICATION_FACTOR)}

@@ -199,6 +199,17 @@ async function use(
     });
   }
 
+  await step("shows a newer partition count, and keeps the typed one", async () => {
+    await goTo("topics/orders/settings");
+    await page.getByLabel("partitions", { exact: true }).fill("5");
+    await client.http("PATCH /v1/topics/orders", { partitions: 2 });
+    await page.getByText("Now: 2", { exact: true }).waitFor();
+    await page.getByRole("button", { name: "Save changes" }).click();
+    await dialog.locator("[type=submit]").click();
+    await page.getByText("nothing was done").waitFor();
+    assert.equal(await page.getByLabel("partitions", { exact: true }).inputValue(), "5");
+  });
+
   await step("redrives after a change of settings, but doesn't save a deleted queue", async () => {
     await goTo("queues/jobs/mailer");
     await open("Redrive all…", "its copy is appended");
@@ -303,12 +314,15 @@ async function use(
     await goTo("users/rita");
     await open("Remove…", "closes the user's sessions");
     await usersBy(client).grant("rita", [{ operation: "read", resource: "topic", name: "a" }]);
+    await page.getByText("topic a", { exact: true }).waitFor(); // A poll has seen it.
     await confirm("refused");
     await goTo("users/rita");
     await open("Change password…", "Sessions that used");
     for (const label of ["Password", "Repeat it"]) await dialog.getByLabel(label).fill("another");
     await assertUsable(page, "password");
     await client.http("DELETE /v1/users/rita");
+    await page.getByText("This user was deleted").waitFor();
+    assert.equal(await page.locator(".page-head button, .new-acl").count(), 0);
     await confirm("refused");
     await assert.rejects(client.http("GET /v1/users/rita"));
   });
