@@ -35,6 +35,13 @@ export type RecordsHeader =
   & Pick<PlainBatchHeader, "baseTimestampMs" | "lastOffsetDelta" | "maxTimestampMs" | "recordCount">
   & { readonly hasAppendTime: boolean };
 
+/** The state of a cursor before a message. Another cursor over that batch can start there. */
+export interface RecordMark {
+  readonly at: number;
+  readonly remaining: number;
+  readonly allHeaders: number;
+}
+
 /**
  * An allocation-free cursor over a batch's messages:
  * `while (reader.next()) use(reader.start, reader.end)`.
@@ -66,6 +73,7 @@ export class RecordCursor<BatchHeader extends RecordsHeader = RecordsHeader> {
   headerCount = 0;
   #remaining: number;
   #at = 0;
+  #recordStart = 0;
   #headersAt = 0;
   #allHeaders = 0;
 
@@ -92,9 +100,23 @@ export class RecordCursor<BatchHeader extends RecordsHeader = RecordsHeader> {
       1;
   }
 
+  /** The state before the current message. */
+  get mark(): RecordMark {
+    const allHeaders = this.#allHeaders - this.headerCount;
+    return { at: this.#recordStart, remaining: this.#remaining + 1, allHeaders };
+  }
+
+  /** Makes {@link next} return the marked message, without decoding those before it. */
+  seek({ allHeaders, at, remaining }: RecordMark): void {
+    this.recordEnd = at;
+    this.#remaining = remaining;
+    this.#allHeaders = allHeaders;
+  }
+
   /** Advances to the next message. Returns false at the end. @throws {MalformedError} */
   next(): boolean {
     this.#at = this.recordEnd;
+    this.#recordStart = this.recordEnd;
     this.recordEnd = this.bytes.length;
     if (this.#remaining <= 0) {
       if (this.#at === this.recordEnd) return false;

@@ -8,6 +8,7 @@
  * @module
  */
 
+import type { RecordMark } from "../../wire/record_reader.ts";
 import { putSigned, signedBytes } from "../../wire/varint.ts";
 import type { Crc32c } from "../../storage/mod.ts";
 import { assertLocal } from "../../world/mod.ts";
@@ -44,13 +45,20 @@ const FIELDS_PER_RECORD = 5;
  */
 export function filterBatch(
   batch: Uint8Array,
-  { crc32c, stays }: { crc32c: Crc32c; stays: (reader: BatchReader) => boolean },
+  { crc32c, from, stays, until = Infinity }: {
+    crc32c: Crc32c;
+    stays: (reader: BatchReader) => boolean;
+    /** No message stays before this mark, or from this relative offset on. */
+    from?: RecordMark | undefined;
+    until?: number;
+  },
 ): FilteredBatch | null {
   const reader = new BatchReader(batch);
   const { header } = reader;
   const kept: number[] = [];
   let maxTimestampMs = -1;
-  while (reader.next()) {
+  if (from !== undefined) reader.seek(from);
+  while (reader.next() && reader.relativeOffset < until) {
     if (!stays(reader)) continue;
     kept.push(
       reader.relativeOffset,

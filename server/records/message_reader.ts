@@ -7,6 +7,7 @@
  * @module
  */
 
+import type { RecordMark } from "../../wire/record_reader.ts";
 import { decompressedBytesMaxOf } from "./decompressed_size.ts";
 import { RecordReader } from "../../storage/mod.ts";
 import {
@@ -32,10 +33,19 @@ export interface StoredRecords {
   readonly firstOffset: number;
 }
 
+/** The place of the message with `offset` in the batch that starts at `batchOffset`. */
+export interface MessageMark {
+  readonly batchOffset: number;
+  readonly offset: number;
+  readonly record: RecordMark;
+}
+
 /** Options of a {@link MessageReader}. */
 export interface MessageReaderOptions {
   /** The offset to start at, which may be inside a batch. Default: the first message. */
   readonly offset?: number;
+  /** The mark of an earlier reader of the same records. It saves the walk through its batch. */
+  readonly mark?: MessageMark | undefined;
   /**
    * Skips batches whose maximum timestamp is before this time, in milliseconds since the Unix
    * epoch.
@@ -116,6 +126,12 @@ export class MessageReader {
     return this.#batch?.recordEnd ?? this.end;
   }
 
+  /** The place of the current message, or `undefined` if it is in no batch. */
+  get mark(): MessageMark | undefined {
+    if (this.#batch === null) return undefined;
+    return { batchOffset: this.#batchOffset, offset: this.offset, record: this.#batch.mark };
+  }
+
   get hasHeaders(): boolean {
     return (this.#batch?.headerCount ?? 0) > 0;
   }
@@ -179,7 +195,7 @@ export class MessageReader {
   #openBatch(offset: number): void {
     this.offset = offset - 1;
     this.#batchOffset = offset;
-    const { decompression } = this.#options;
+    const { decompression, mark } = this.#options;
     const startMs = decompression?.nowMs();
     try {
       const batch = new BatchReader(this.#records.payload());
@@ -187,6 +203,7 @@ export class MessageReader {
       decompression?.spendSince(startMs!, workBytes);
       this.#batch = batch;
       this.bytes = batch.bytes;
+      if (mark?.batchOffset === offset && mark.offset <= this.#fromOffset) batch.seek(mark.record);
     } catch (error) {
       decompression?.spendSince(startMs!);
       this.#skipBatch(error);

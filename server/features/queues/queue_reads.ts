@@ -13,6 +13,7 @@ import {
   type DecompressionBudget,
   filterBatch,
   type Message,
+  type MessageMark,
   MessageReader,
   RecordBatchError,
   SERVER_EPOCH,
@@ -48,8 +49,16 @@ const RECORD_HEADROOM_BYTES = 32;
 
 const NOTHING_LOST: readonly Span[] = [];
 
-/** A range of the log, with all of its messages. */
-export interface ReadSpan extends Span, StoredRecords {
+/**
+ * Records with the place of a message in them. A batch may have thousands of messages, of which
+ * each worker takes a few. Without the mark, each would decode the batch from its start.
+ */
+interface MarkedRecords extends StoredRecords {
+  readonly mark?: MessageMark | undefined;
+}
+
+/** A range of the log, with all of its messages. Its mark is that of the first one. */
+export interface ReadSpan extends Span, MarkedRecords {
   readonly messages: FoundMessages[];
   /** Messages that can't be decompressed, or that were lost in a restore. */
   readonly unreadable: readonly Span[];
@@ -100,7 +109,7 @@ interface SharedBuffer {
 }
 
 /** The unconsumed part of a read. */
-interface Remainder extends StoredRecords {
+interface Remainder extends MarkedRecords {
   readonly leaderEpoch: number;
   readonly memory: SharedBuffer;
   readonly isUncommitted: boolean;
@@ -183,12 +192,13 @@ export class QueueReads {
     const { bytes, firstOffset, leaderEpoch, memory } = remainder;
     if (decompression.mustWait(bytes.length)) await decompression.next();
     const isLarge = bytes.length > REMAINDER_BYTES_MAX;
-    let unread = remainder;
     const span = spanOf(recordsWithin(remainder, request), request, decompression);
+    let unread: Remainder = { ...remainder, mark: span.mark };
     return {
       bytes,
       firstOffset,
       leaderEpoch,
+      mark: span.mark,
       first: span.first,
       end: span.end,
       messages: span.messages,
@@ -252,32 +262,39 @@ function releaseBuffer(memory: SharedBuffer): void {
 
 /** Returns the leading records that fit into `bytesMax`. */
 function recordsWithin(
-  { bytes, firstOffset }: StoredRecords,
+  { bytes, firstOffset, mark }: MarkedRecords,
   { bytesMax, hasBatch }: RequestedSpan,
-): StoredRecords {
-  if (bytes.length <= bytesMax) return { bytes, firstOffset };
+): MarkedRecords {
+  if (bytes.length <= bytesMax) return { bytes, firstOffset, mark };
   const reader = new RecordReader(bytes);
   let end = 0;
   while (reader.next() && (reader.end <= bytesMax || (end === 0 && !hasBatch))) end = reader.end;
-  return { bytes: bytes.subarray(0, end), firstOffset };
+  return { bytes: bytes.subarray(0, end), firstOffset, mark };
 }
 
 function spanOf(
-  records: StoredRecords,
+  records: MarkedRecords,
   request: RequestedSpan,
   decompression: DecompressionBudget,
-): Pick<ReadSpan, "end" | "first" | "invalid" | "messages" | "sizeBytes" | "unreadable"> {
+): Pick<ReadSpan, "end" | "first" | "invalid" | "mark" | "messages" | "sizeBytes" | "unreadable"> {
   const { bytesMax: maxBytes, dueEnd = 0, first: offset } = request;
   const messages: { first: number; end: number; dateMs: number }[] = [];
   const unreadable: Span[] = [];
   const onUnreadable = (count: number, first: number) =>
     unreadable.push({ first, end: first + count });
-  const reader = new MessageReader(records, { offset, onUnreadable, decompression });
+  const reader = new MessageReader(records, {
+    offset,
+    mark: records.mark,
+    onUnreadable,
+    decompression,
+  });
+  let mark: MessageMark | undefined;
   const invalid: { offset: number; problem: string }[] = [];
   let sizeBytes = 0;
   let end: number | null = null;
   let last: (typeof messages)[number] | undefined;
   while (end === null && reader.next()) {
+    mark ??= reader.mark;
     let dateMs = 0;
     if (reader.hasHeaders && reader.producerEpoch === SERVER_EPOCH) {
       if (isForOtherQueue(reader.fields(), request.queue)) continue;
@@ -301,6 +318,7 @@ function spanOf(
   return {
     first: offset,
     end: end ?? reader.endOffset,
+    mark,
     messages,
     unreadable,
     sizeBytes,
@@ -339,7 +357,7 @@ export function recordsWith(records: StoredRecords, span: Span): StoredRecords {
  * Kafka clients, which receive batches as they were produced.
  */
 export function messagesWith(
-  records: StoredRecords,
+  records: MarkedRecords,
   spans: readonly Span[],
   crc32c: Crc32c,
 ): StoredRecords | null {
@@ -357,7 +375,12 @@ export function messagesWith(
       return (spans[bisect(spans.length, (at) => spans[at]!.end <= offset)]?.first ?? Infinity) <=
         offset;
     };
-    const kept = decodeBatchHeader(batch).codec === "none" && filterBatch(batch, { crc32c, stays });
+    const { mark } = records;
+    const from = mark?.batchOffset === base && mark.offset <= spans[0]!.first
+      ? mark.record
+      : undefined;
+    const kept = decodeBatchHeader(batch).codec === "none" &&
+      filterBatch(batch, { crc32c, stays, from, until: spans.at(-1)!.end - base });
     if (!kept || kept.isWhole) return null;
     const builder = new RecordBatchBuilder(kept.bytes.length + RECORD_HEADROOM_BYTES);
     builder.addBatch(kept.bytes, { messages: kept.end - kept.start, timestampMs: 0 });

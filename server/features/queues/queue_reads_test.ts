@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { crc32cByTables as crc32c, RecordBatchBuilder } from "../../../storage/mod.ts";
-import { BatchWriter, messagesOf, type StoredRecords } from "../../records/mod.ts";
+import { BatchWriter, MessageReader, messagesOf, type StoredRecords } from "../../records/mod.ts";
 import { messagesWith } from "./queue_reads.ts";
 import type { Span } from "./queue_types.ts";
 
@@ -38,6 +38,21 @@ Deno.test("messagesWith() returns the span's messages unchanged", async () => {
       messagesIn(messagesWith(stored, [span], crc32c) ?? stored, span),
       messagesIn(stored, span),
     );
+  }));
+});
+
+Deno.test("A mark changes no message, whether it is before the span, after it or in another batch", async () => {
+  const stored = longBatches();
+  const offsets = fc.integer({ min: FIRST_OFFSET, max: FIRST_OFFSET + 3 * BATCH_MESSAGES - 1 });
+  await fc.assert(fc.property(offsets, offsets, (marked, first) => {
+    const earlier = new MessageReader(stored, { offset: marked });
+    earlier.next();
+    const reader = new MessageReader(stored, { offset: first, mark: earlier.mark });
+    const span = { first, end: first + 5 };
+    const expected = messagesIn(stored, span);
+    assert.deepEqual(expected.map(() => reader.next() && reader.message()), expected);
+    const copy = messagesWith({ ...stored, mark: earlier.mark }, [span], crc32c);
+    assert.deepEqual(messagesIn(copy ?? stored, span), expected);
   }));
 });
 
