@@ -67,6 +67,7 @@ const GRANTS: readonly Grant[] = [
   },
   { target: "server/features/search/prefilter.ts", may: ["node"], reason: "a search is pure" },
   { target: "server/records/codecs.ts", may: ["node"], reason: "compression is pure" },
+  { target: "server/records/gzip_members.ts", may: ["node"], reason: "compression is pure" },
   { target: "server/records/legacy_messages.ts", may: ["node"], reason: "a checksum is pure" },
   {
     target: "server/metadata/queues/dead_letter_topics.ts",

@@ -9,11 +9,11 @@
  * @module
  */
 
+import type { AppendWaiter } from "../../../storage/mod.ts";
 import { listOf } from "../../../world/mod.ts";
 import { RejectedError } from "../../common/mod.ts";
 import { singleValueBatchBytes } from "../../records/mod.ts";
 import type { Flow } from "../../replication/mod.ts";
-import type { BatchWaiter } from "./pending_append.ts";
 import { ruleViolationOf } from "./topic_rules.ts";
 
 /** Approximate encoding overhead per record. */
@@ -32,19 +32,19 @@ export class RejectedValuesError extends RejectedError {
 }
 
 /** The sender of `PUT` values. */
-export interface PutWaiter extends BatchWaiter {
+export interface PutWaiter extends AppendWaiter {
   readonly flow: Flow;
 }
 
 /** Owns the values until they are encoded, and then their waiters. Part of a `PendingAppend`. */
-export class PutValues implements BatchWaiter {
+export class PutValues implements AppendWaiter {
   readonly values: Uint8Array[] = listOf();
   /** Approximate size of the encoded values. */
   lengthBytes = 0;
   /** Each waiter, with the index of its first value. */
-  readonly #waiters: { waiter: BatchWaiter; index: number }[] = listOf();
+  readonly #waiters: { waiter: AppendWaiter; index: number }[] = listOf();
 
-  add(values: readonly Uint8Array[], waiter: BatchWaiter): void {
+  add(values: readonly Uint8Array[], waiter: AppendWaiter): void {
     this.#waiters.push({ waiter, index: this.values.length });
     this.lengthBytes += encodedBytesOf(values);
     for (const value of values) this.values.push(value);

@@ -1,6 +1,6 @@
 /**
- * The coordinator's state of one member of a consumer protocol group (KIP-848). `consumer_group.ts`,
- * `target_assignment.ts` and `reconciler.ts` change it.
+ * The coordinator's state of one member of a consumer protocol group (KIP-848).
+ * `consumer_group.ts`, `target_assignment.ts` and `reconciler.ts` change it.
  *
  * A member has one of Kafka's reconciliation states:
  *

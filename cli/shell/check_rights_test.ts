@@ -1,23 +1,23 @@
 import assert from "node:assert/strict";
 import { mock } from "node:test";
-import { checkCluster } from "../../cli/shell/check.ts";
-import type { Output } from "../../cli/common/terminal.ts";
+import { checkCluster } from "./check.ts";
+import type { Output } from "../common/terminal.ts";
 import { WalrusClient } from "../../client/mod.ts";
 import { until } from "../../tests/cluster/load.ts";
 import { LONG_TIMEOUT } from "../../tests/helpers/client/mod.ts";
 import { fake } from "../../tests/helpers/fake.ts";
 import { startTestNode } from "../../tests/helpers/test_node.ts";
-import { ClusterReports } from "../broker/cluster_reports.ts";
-import { Topology } from "../cluster/placement/mod.ts";
-import { ConsumerReports } from "../features/lag/consumer_reports.ts";
-import type { DamagedSegment } from "../features/salvage/mod.ts";
-import { UNKNOWN_LOSS } from "../features/salvage/damage_report.ts";
-import type { TransactionsReport } from "../features/transactions/mod.ts";
-import type { MetadataState, SegmentInfo } from "../metadata/mod.ts";
-import type { Cluster, Damage } from "../protocols/http/api.ts";
-import type { NodeReport } from "./node_report_schema.ts";
-import type { NodeStatus } from "./node_status.ts";
-import { type ClusterOverview, overviewReport } from "./overview_report.ts";
+import { ClusterReports } from "../../server/broker/cluster_reports.ts";
+import { Topology } from "../../server/cluster/placement/mod.ts";
+import { ConsumerReports } from "../../server/features/lag/consumer_reports.ts";
+import type { DamagedSegment } from "../../server/features/salvage/mod.ts";
+import { UNKNOWN_LOSS } from "../../server/features/salvage/damage_report.ts";
+import type { TransactionsReport } from "../../server/features/transactions/mod.ts";
+import type { MetadataState, SegmentInfo } from "../../server/metadata/mod.ts";
+import type { Cluster, Damage } from "../../server/protocols/http/api.ts";
+import type { NodeReport } from "../../server/reports/node_report_schema.ts";
+import type { NodeStatus } from "../../server/reports/node_status.ts";
+import { type ClusterOverview, overviewReport } from "../../server/reports/overview_report.ts";
 
 /** Every name that the monitor may not see contains this word. */
 const SECRET = "payroll";
@@ -108,7 +108,7 @@ const FAILING_JOB = fake<NodeStatus["jobs"][number]>({
   problem: { severity: "warning", impact: "", advice: "", forMs: 1, subjects: 1, error: ERROR },
 });
 
-/** One entry for each source of `problemsOf()`, and for each severity that a hidden row can have. */
+/** One entry for each source of `problemsOf()`, and for each severity of a hidden row. */
 const KINDS: Record<string, Findings> = {
   "failed storage": { status: { storageFailure: "input/output error" } },
   "a full disk": { status: { isDiskFull: true } },
