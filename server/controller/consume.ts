@@ -1,6 +1,6 @@
 /**
  * The entry of the text protocol's `GET`. It chooses a partition, whose leader advances the cursor
- * (`read/consume.ts`).
+ * (`fetch/route_consume.ts`).
  *
  * @module
  */
@@ -8,7 +8,7 @@
 import { type Calls, type CallTable, FREE, onTopic } from "../calls/mod.ts";
 import { BoundedMap } from "../common/mod.ts";
 import type { ConsumedEntries, LeadershipChecks } from "../replication/mod.ts";
-import { routeConsume, routeConsumeAny } from "./read/mod.ts";
+import { routeConsume, routeConsumeAny } from "./fetch/mod.ts";
 import type { Routes } from "./routing/mod.ts";
 
 /**

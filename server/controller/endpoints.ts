@@ -7,10 +7,10 @@
 
 import type { Endpoints } from "../rpc/mod.ts";
 import { serveAppends } from "./append/mod.ts";
-import { serveAborts } from "./read/abort_lists.ts";
-import { serveConsume } from "./read/consume.ts";
-import { serveEndOffsets } from "./read/end_offsets.ts";
-import { serveSegmentReads } from "./read/segment_reads.ts";
+import { serveAborts } from "./fetch/abort_lists.ts";
+import { serveConsume } from "./fetch/route_consume.ts";
+import { serveEndOffsets } from "./fetch/end_offsets.ts";
+import { serveSegmentReads } from "./fetch/segment_reads.ts";
 import type { Routes } from "./routing/routes.ts";
 import { serveMarkers } from "./transaction_router.ts";
 import { serveLeaderReads, type WatermarkWatcher } from "./wait/watermark_watcher.ts";

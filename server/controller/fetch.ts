@@ -1,5 +1,5 @@
 /**
- * The entry of the read path, for consumers that name an offset. `read/fetch.ts` finds the segment,
+ * The entry of the read path, for consumers that name an offset. `fetch/` finds the segment,
  * `cache/` reads it from the disk, a peer or the bucket, and `wait/` serves long polls.
  *
  * @module
@@ -35,7 +35,7 @@ import {
   routeOffsetAt,
   type TimedOffset,
   ZoneFetch,
-} from "./read/mod.ts";
+} from "./fetch/mod.ts";
 import { type Isolation, lastStableOffsetOf, type Routes } from "./routing/mod.ts";
 import type { DataWait, DataWaitOptions, DataWaitTarget, WatermarkWatcher } from "./wait/mod.ts";
 

@@ -5,8 +5,8 @@
  * | file | calls | continues in |
  * | ---- | ----- | ------------ |
  * | `append.ts` | produce and `PUT` | `append/`, and then `replication/leader/` |
- * | `fetch.ts` | reads at an offset, and offset lookups | `read/`, `cache/` and `wait/` |
- * | `consume.ts` | `GET` | `read/consume.ts` |
+ * | `fetch.ts` | reads at an offset, and offset lookups | `fetch/`, `cache/` and `wait/` |
+ * | `consume.ts` | `GET` | `fetch/route_consume.ts` |
  *
  * `routing/` calls a partition's leader, with retries. Uses `replication/`, `metadata/`, `records/`
  * and `rpc/`.
@@ -20,7 +20,7 @@ export * from "./fetch.ts";
 export * from "./append/mod.ts";
 export * from "./cache/mod.ts";
 export * from "./endpoints.ts";
-export * from "./read/mod.ts";
+export * from "./fetch/mod.ts";
 export * from "./routing/mod.ts";
 export * from "./transaction_router.ts";
 export * from "./wait/mod.ts";

@@ -13,7 +13,9 @@ const RENAMED: Readonly<Record<string, string>> = {
 };
 /** The current paths of files and directories with codecs, by their paths in a release. */
 const MOVED: Readonly<Record<string, string>> = {
+  "server/partitions/read/": "server/controller/fetch/",
   "server/partitions/": "server/controller/",
+  "server/controller/read/": "server/controller/fetch/",
   "server/metadata/folded_fields.ts": "server/metadata/backup/folded_fields.ts",
   "server/metadata/mirror_info.ts": "server/metadata/mirror/mirror_info.ts",
 };

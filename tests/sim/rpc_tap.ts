@@ -6,11 +6,11 @@
 
 import { METADATA_RPC } from "../../server/metadata/mod.ts";
 import { APPEND_RPC } from "../../server/controller/append/forward.ts";
-import { ABORTS_RPC } from "../../server/controller/read/abort_lists.ts";
-import { CONSUME_RPC } from "../../server/controller/read/consume.ts";
-import { LEADER_READ_RPC } from "../../server/controller/read/leader_reads.ts";
-import { END_OFFSETS_RPC } from "../../server/controller/read/end_offsets.ts";
-import { SEGMENT_READ_RPC } from "../../server/controller/read/segment_reads.ts";
+import { ABORTS_RPC } from "../../server/controller/fetch/abort_lists.ts";
+import { CONSUME_RPC } from "../../server/controller/fetch/route_consume.ts";
+import { LEADER_READ_RPC } from "../../server/controller/fetch/leader_reads.ts";
+import { END_OFFSETS_RPC } from "../../server/controller/fetch/end_offsets.ts";
+import { SEGMENT_READ_RPC } from "../../server/controller/fetch/segment_reads.ts";
 import { MARKER_RPC } from "../../server/controller/transaction_router.ts";
 import { REPLICA_RPC } from "../../server/replication/mod.ts";
 import { FRAME_HEADER_BYTES, FrameKind } from "../../server/rpc/frame.ts";

@@ -1,7 +1,7 @@
 /**
  * Long polling for all protocols. `long_poll.ts` repeats a fetch until it is satisfied, and
  * `watermark_watcher.ts` wakes it when a high watermark or last stable offset advances.
- * `takeovers.ts` shortens the failover time for Kafka clients. Uses `read/` and `routing/`.
+ * `takeovers.ts` shortens the failover time for Kafka clients. Uses `fetch/` and `routing/`.
  *
  * @module
  */

@@ -25,7 +25,7 @@ import {
   ledBy,
   readAsLeader,
   readLeaderSegment,
-} from "../read/leader_reads.ts";
+} from "../fetch/leader_reads.ts";
 import { visibleEndOffsetOf } from "../routing/watermarks.ts";
 import type { DataWaitOptions, DataWaitTarget, Readiness } from "./long_poll.ts";
 import type { OpenSegmentRecords, ReadOpenRequest } from "../routing/messages.ts";

@@ -663,7 +663,7 @@ export const PLANTED_BUGS: Readonly<Record<string, PlantedBug>> = {
   gapReadAgain: {
     rule: "a fetch that finds only a gap continues after it",
     edits: [{
-      file: "server/controller/read/visible_batches.ts",
+      file: "server/controller/fetch/visible_batches.ts",
       from: "ABORTED_READS_MAX : isGap",
       to: "ABORTED_READS_MAX : false",
     }],

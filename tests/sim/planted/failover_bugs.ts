@@ -100,7 +100,7 @@ export const PLANTED_FAILOVER_BUGS: Readonly<Record<string, PlantedBug>> = {
     "manyPartitions",
     "a GET confirms the high watermarks of all partitions",
     {
-      file: "server/controller/read/consume.ts",
+      file: "server/controller/fetch/route_consume.ts",
       from: "if (isConfirmed && partitions.every(",
       to: "if (partitions.every(",
     },

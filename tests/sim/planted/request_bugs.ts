@@ -8,7 +8,7 @@ import type { Edit, PlantedBug } from "./bugs.ts";
 
 const INDEX = "server/features/compaction/key_lookup/key_index.ts";
 const TABLES = "server/features/compaction/key_lookup/tables.ts";
-const HOLES = "server/controller/read/fetch_past_holes.ts";
+const HOLES = "server/controller/fetch/fetch_past_holes.ts";
 const BUGS_TEST = "tests/sim/protocols/request_bugs_test.ts";
 const TABLES_TEST = "tests/sim/compaction/key_lookups_test.ts";
 const LIMITS_TEST = "tests/sim/compaction/key_lookup_limits_test.ts";

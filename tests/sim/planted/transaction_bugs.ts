@@ -48,7 +48,7 @@ export const PLANTED_TRANSACTION_BUGS: Readonly<Record<string, PlantedBug>> = {
       "    return firstUnstableOffset === null ? { ...known, firstUnstableOffset } : known;",
   }),
   abortsOfOneSegment: simulated("T10: a read also checks later segments for aborts", {
-    file: "server/controller/read/aborted_records.ts",
+    file: "server/controller/fetch/aborted_records.ts",
     from: "    const info = segmentOf(partition, segment);\n",
     to:
       "    const info = segmentOf(partition, segment);\n    if (info && info.baseOffset > start) continue;\n",

@@ -6,10 +6,10 @@
 
 import type { Edit, PlantedBug } from "./bugs.ts";
 
-const IDLE = "server/controller/read/idle_partitions.ts";
+const IDLE = "server/controller/fetch/idle_partitions.ts";
 const FOLLOWED = "server/controller/routing/followed_segments.ts";
-const ROUTER = "server/controller/read/fetch.ts";
-const ZONE_FETCH = "server/controller/read/zone_fetch.ts";
+const ROUTER = "server/controller/fetch/fetch_partition.ts";
+const ZONE_FETCH = "server/controller/fetch/zone_fetch.ts";
 
 /** Creates a bug that a test detects, by default one in `zone_reads_test.ts`. */
 function foundBy(

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { batchesIn, decodeBatchHeader, readMessages } from "../../../server/records/mod.ts";
 import { openSegmentOf } from "../../../server/metadata/mod.ts";
-import { FOLLOWER_LAG_MS_MAX } from "../../../server/controller/read/segment_reads.ts";
+import { FOLLOWER_LAG_MS_MAX } from "../../../server/controller/fetch/segment_reads.ts";
 import { UNCONFIRMED_MS_MAX, WATERMARK_WAIT_MS_MAX } from "../../../server/controller/mod.ts";
 import { ERROR_CODES } from "../../../server/protocols/kafka/codec/mod.ts";
 import { metricValue } from "../../helpers/metric_value.ts";

@@ -1,5 +1,5 @@
 /**
- * One round of a Fetch: fills a response within its limits on size and memory. `controller/read/`
+ * One round of a Fetch: fills a response within its limits on size and memory. `controller/fetch/`
  * decides what each partition returns.
  *
  * @module

@@ -6,7 +6,7 @@
 
 import { MessageReader, NO_TIMESTAMP } from "../../records/mod.ts";
 import type { Routes } from "../routing/mod.ts";
-import { fetchPartition } from "./fetch.ts";
+import { fetchPartition } from "./fetch_partition.ts";
 
 /** Size of the read. It covers several offsets, because the first may be markers or aborted. */
 const READ = { count: 1000, maxBytes: 16 * 1024 };

@@ -20,7 +20,7 @@ import {
 } from "../../metadata/mod.ts";
 import { RecordReader } from "../../../storage/mod.ts";
 import { targetOf } from "../../replication/mod.ts";
-import { fetchPartition } from "./fetch.ts";
+import { fetchPartition } from "./fetch_partition.ts";
 import type { FetchedMessages } from "./fetch_spec.ts";
 import { findHighWatermark } from "./leader_reads.ts";
 import { segmentsIn } from "./folded_segments.ts";

@@ -9,7 +9,7 @@
 import { withLimit } from "../../common/mod.ts";
 import { leaderEpochOf, openSegmentOf, type PartitionInfo } from "../../metadata/mod.ts";
 import { viewOf, visibleEndOffsetOf } from "../routing/watermarks.ts";
-import { emptyFetchAt } from "./fetch.ts";
+import { emptyFetchAt } from "./fetch_partition.ts";
 import type { FetchedMessages } from "./fetch_spec.ts";
 import type { FollowedSegment } from "../routing/followed_segments.ts";
 import type { Isolation } from "../routing/messages.ts";
@@ -99,8 +99,8 @@ export class ZoneFetch {
 
   /**
    * Returns an empty result if this node follows the partition and the consumer is at its known
-   * end, or else `null`. It is the follower's version of `emptyFetchFrom()` in `fetch.ts`. Returns
-   * `"cutOff"` if the leader has been unreachable for too long.
+   * end, or else `null`. It is the follower's version of `emptyFetchFrom()`. Returns `"cutOff"` if
+   * the leader has been unreachable for too long.
    *
    * @param leaderEpoch The consumer's leader epoch, or -1 if it has none.
    */

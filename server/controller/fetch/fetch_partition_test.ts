@@ -5,7 +5,7 @@ import { newReadMemory } from "../../../tests/helpers/read_memory.ts";
 import { OffsetOutOfRangeError, RANK } from "../../common/mod.ts";
 import type { PartitionInfo } from "../../metadata/mod.ts";
 import { NO_TRANSACTIONS, type OpenSegment } from "../../replication/mod.ts";
-import { emptyFetchFrom, fetchPartition } from "./fetch.ts";
+import { emptyFetchFrom, fetchPartition } from "./fetch_partition.ts";
 import { readAsLeader } from "./leader_reads.ts";
 import { readResponse } from "../routing/messages.ts";
 import type { Routes } from "../routing/routes.ts";

@@ -13,7 +13,7 @@ import { BATCH_MESSAGES_MAX, RecordBatchBuilder, RecordReader } from "../../../s
 import { errorCodeOf } from "../../common/mod.ts";
 import { isTransactionalBatch } from "../../records/mod.ts";
 import { isHole, type PartitionInfo, segmentAt, segmentOf } from "../../metadata/mod.ts";
-import { fetchPartition } from "./fetch.ts";
+import { fetchPartition } from "./fetch_partition.ts";
 import type { FetchedMessages, FetchSpec } from "./fetch_spec.ts";
 import type { Routes } from "../routing/routes.ts";
 
