@@ -1,6 +1,7 @@
 /**
- * The controller: the data path of a node. It serves any partition, wherever its segments are, and
- * knows no feature. All protocols enter through three files:
+ * The controller: the data path of each node. It isn't Kafka's controller, which manages the
+ * cluster's metadata: here `metadata/` and `cluster/` do that. It serves any partition, wherever
+ * its segments are, and knows no feature. All protocols enter through three files:
  *
  * | file | calls | continues in |
  * | ---- | ----- | ------------ |
