@@ -15,6 +15,7 @@ const RETAINED_BUFFER_BYTES = 1024 * 1024;
 const UTF8_BYTES_PER_UNIT_MAX = 3;
 
 const ENCODER = new TextEncoder();
+const NO_PREFIX = new Uint8Array(0);
 
 /** A buffer of complete frames. Don't add frames while a write is using `bytes`. */
 export class FrameWriter {
@@ -58,13 +59,13 @@ export class FrameWriter {
     this.#append(start === 0 && end === source.length ? source : source.subarray(start, end));
   }
 
-  /** Adds a frame that contains `text` as UTF-8. */
-  addTextFrame(text: string): void {
-    this.#reserve(FRAME_HEADER_BYTES + text.length * UTF8_BYTES_PER_UNIT_MAX);
-    const at = this.#length;
-    const content = this.#buffer.subarray(at + FRAME_HEADER_BYTES);
-    const written = ENCODER.encodeInto(text, content).written;
-    this.#begin(written);
+  /** Adds a frame that contains `prefix` followed by `text` as UTF-8. */
+  addTextFrame(text: string, prefix: Uint8Array = NO_PREFIX): void {
+    const headBytes = FRAME_HEADER_BYTES + prefix.length;
+    this.#reserve(headBytes + text.length * UTF8_BYTES_PER_UNIT_MAX);
+    const { written } = ENCODER.encodeInto(text, this.#buffer.subarray(this.#length + headBytes));
+    this.#begin(prefix.length + written);
+    this.#append(prefix);
     this.#length += written;
   }
 

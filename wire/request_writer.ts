@@ -13,13 +13,14 @@ const PUT_PREFIXES_MAX = 256;
 export class RequestWriter extends FrameWriter {
   readonly #prefixes = new Map<string, Uint8Array>();
 
-  addPut(topic: string, payload: Uint8Array): void {
+  addPut(topic: string, payload: Uint8Array | string): void {
     let prefix = this.#prefixes.get(topic);
     if (prefix === undefined) {
       if (this.#prefixes.size >= PUT_PREFIXES_MAX) this.#prefixes.clear();
       prefix = new TextEncoder().encode(`PUT ${topic} `);
       this.#prefixes.set(topic, prefix);
     }
-    this.addPrefixedFrame(prefix, payload);
+    if (typeof payload === "string") this.addTextFrame(payload, prefix);
+    else this.addPrefixedFrame(prefix, payload);
   }
 }

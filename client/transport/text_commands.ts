@@ -4,6 +4,7 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
 import type { Clock } from "../../world/clock.ts";
 import { InvalidRequestError, invalidTopicError } from "../common/mod.ts";
 import { type Command, COMMANDS, isTopicName, splitPartition } from "../../wire/mod.ts";
@@ -24,7 +25,7 @@ const HTTP_ALTERNATIVES: Readonly<Partial<Record<Command, string>>> = {
 
 interface RequestOptions<T> {
   /** The message of a `PUT`. */
-  payload?: Uint8Array;
+  payload?: Uint8Array | string;
   /** Arguments after the command and the topic. Default: none. */
   argument?: string;
   read: ResponseReader<T>;
@@ -52,7 +53,7 @@ export class TextCommands {
 
   send<T>(command: Command, topic: string, options: RequestOptions<T>): Promise<T> {
     const { argument = "", payload, read } = options;
-    const rejection = this.#rejectionOf(command, topic, payload?.length ?? 0);
+    const rejection = this.#rejectionOf(command, topic, Buffer.byteLength(payload ?? ""));
     if (rejection !== null) return Promise.reject(rejection);
     return new Promise<T>((resolve, reject) => {
       this.#deps.dispatcher.submit({
@@ -63,7 +64,7 @@ export class TextCommands {
         rejection: null,
         rejectionCount: 0,
         write: (writer) =>
-          payload
+          payload !== undefined
             ? writer.addPut(topic, payload)
             : writer.addTextFrame([command, topic, argument].filter(Boolean).join(" ")),
         onResponse: (response) => {
