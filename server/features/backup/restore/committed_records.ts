@@ -34,7 +34,8 @@ export interface CommittedRecords extends RecordBatch {
 /**
  * Passes the committed messages of adjacent segments of one partition to `sink`, in order. It skips
  * the records that the backup lacks, and the transactions whose commit or abort marker may be among
- * them. It also omits the messages below `deleteRecordsOffset`.
+ * them. It also omits the messages below `deleteRecordsOffset`. The bytes are valid until
+ * the sink resolves.
  */
 export async function readCommitted(
   plan: RestorePlan,
@@ -46,9 +47,10 @@ export async function readCommitted(
 ): Promise<void> {
   const { backup: { crc32c }, coordinator, records } = plan;
   const outcomes = new Outcomes();
+  const out = new RecordBatchBuilder();
   const emit = async ({ bytes }: RecordBatch, firstOffset: number) => {
     const reader = new RecordReader(bytes);
-    const out = new RecordBatchBuilder(bytes.length);
+    out.clear();
     for (let offset = firstOffset; reader.next(); offset += reader.offsets) {
       const { largestTimestampMs: timestampMs, offsets: messages } = reader;
       const isVisible = reader.isBatch && offset + messages > deleteRecordsOffset &&
