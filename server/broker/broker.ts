@@ -32,8 +32,7 @@ import {
   type TopicChanges,
 } from "./topic_calls.ts";
 import { IMPORT_CALLS, type ImportApi } from "./topic_imports.ts";
-import type { UserApi } from "./user_admin.ts";
-import { USER_CALLS } from "./user_calls.ts";
+import { USER_CALLS, type UserApi } from "./user_admin.ts";
 import { CONSUMER_REPORT_CALLS, type ConsumerReportCalls } from "../features/lag/mod.ts";
 
 /**

@@ -11,13 +11,8 @@
  * @module
  */
 
-import {
-  BACKUP_CALLS,
-  type BackupCalls,
-  type BackupFeature,
-  backupFeature,
-  type Bucket,
-} from "./backup/feature.ts";
+import { BACKUP_CALLS, type BackupCalls } from "./backup/call_table.ts";
+import { type BackupFeature, backupFeature, type Bucket } from "./backup/feature.ts";
 import { type CompactionFeature, compactionFeature } from "./compaction/feature.ts";
 import { TABLE_CALLS, type TableApi, Tables } from "./compaction/key_lookup/mod.ts";
 import type { CleanerThread } from "./compaction/mod.ts";

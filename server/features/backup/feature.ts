@@ -11,9 +11,9 @@ import { isOffloaded, type PartitionInfo, type SegmentInfo } from "../../metadat
 import type { BaseContext, Feature } from "../contract/mod.ts";
 import { type BackupNeeds, rejectBackupCalls } from "./backup_calls.ts";
 import type * as Code from "./mod.ts";
-import { moveBackup, type MovedBackup } from "./move_backup.ts";
+import { moveBackup } from "./move_backup.ts";
 import type { SegmentTarget } from "../../replication/mod.ts";
-import { type CallTable, FREE, onCluster } from "../../calls/mod.ts";
+import type { BackupCalls } from "./call_table.ts";
 
 /**
  * Time for which all callers share one listing of the restore points. Bucket requests cost money.
@@ -71,20 +71,6 @@ export interface SalvageBackup {
   isManifestLost(folded: Code.Folded): Promise<boolean>;
   readonly unfold: Code.Folding["unfold"];
 }
-
-/** The broker calls of this feature. Without a bucket, they fail with `RejectedError`. */
-export interface BackupCalls {
-  /** Continues the backup under a new prefix. */
-  moveBackup(): Promise<MovedBackup>;
-  /** Lists the restore points under the current prefix, oldest first. */
-  restorePoints(): Promise<readonly Code.RestorePointName[]>;
-}
-
-/** The call table of the backup. */
-export const BACKUP_CALLS: CallTable<BackupCalls> = {
-  moveBackup: { needs: onCluster("alter"), audit: () => ["move backup", "new prefix"] },
-  restorePoints: { needs: onCluster("describe"), cost: FREE },
-};
 
 /**
  * The backup feature. Without a bucket, `report` returns `null`, and the `for…` fields are `null`.

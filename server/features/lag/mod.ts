@@ -7,6 +7,7 @@
  * @module
  */
 
+export * from "./call_table.ts";
 export * from "./consumer_history.ts";
 export * from "./consumer_reports.ts";
 export * from "./group_inspector.ts";

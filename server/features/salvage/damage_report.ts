@@ -200,3 +200,6 @@ function effectsOf(
   ];
   return effects.flatMap(([applies, text]) => applies ? [text] : []);
 }
+
+/** A damaged segment, and the node that reports it. */
+export type ReportedDamage = DamagedSegment & { readonly node: number };

@@ -17,20 +17,15 @@ import type { DamagedSegment } from "./damage_report.ts";
 import { HeldState, type HeldStateDeps } from "./held_state.ts";
 import { REPORTED_MAX, Salvager, type SalvagerDeps } from "./salvager.ts";
 import { tailDamageOf } from "./tail_report.ts";
-import { type CallTable, onCluster } from "../../calls/mod.ts";
-import { lossText, placeText } from "./loss_text.ts";
+import type { SalvageCalls } from "./call_table.ts";
 
 const SALVAGE_RPC = defineService("salvage", {
   accept: rpc<string, boolean>(),
   producers: rpc<SegmentTarget, Uint8Array | null>({ response: binary(orNull(bytes)) }),
 });
 
-/** A damaged segment, and the node that reports it. */
-export type ReportedDamage = DamagedSegment & { readonly node: number };
-
 /** The salvage feature. */
-export interface SalvageFeature
-  extends Feature<{ acceptLoss(damage: ReportedDamage): Promise<void> }> {
+export interface SalvageFeature extends Feature<SalvageCalls> {
   readonly report: () => DamagedSegment[];
   /**
    * Reports that the segment `target` may have no complete copy. That starts a check of all
@@ -113,19 +108,3 @@ export function salvageFeature(
     },
   };
 }
-
-/** The calls for damaged segments. */
-export interface SalvageCalls {
-  /**
-   * Gives up what a segment in a node's status has lost. Resolves before the segment is rewritten.
-   */
-  acceptLoss(damage: ReportedDamage): Promise<void>;
-}
-
-/** The call table of salvage. */
-export const SALVAGE_CALLS: CallTable<SalvageCalls> = {
-  acceptLoss: {
-    needs: onCluster("alter"),
-    audit: (damage) => ["accept loss", placeText(damage), lossText(damage)],
-  },
-};

@@ -18,6 +18,7 @@
  * @module
  */
 
+export * from "./call_table.ts";
 export * from "./damage_report.ts";
 export * from "./feature.ts";
 export * from "./patched_log.ts";

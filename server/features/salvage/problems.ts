@@ -5,8 +5,7 @@
  */
 
 import { lossText, placeText, readErrorsText, UNREADABLE_ADVICE } from "./loss_text.ts";
-import type { DamagedSegment } from "./damage_report.ts";
-import type { ReportedDamage } from "./feature.ts";
+import type { DamagedSegment, ReportedDamage } from "./damage_report.ts";
 import { type ClusterProblem, NAMED_MAX } from "../../common/mod.ts";
 
 /** The fields of `NodeStatus` that concern damage. */
