@@ -40,7 +40,7 @@ export interface Job extends ReceivedMessage {
    * A negative delay means now, and the maximum is a year.
    *
    * With `started: false`, it instead gives back a job that you haven't begun to process. No
-   * delivery attempt is counted, and no backoff applies.
+   * delivery attempt is counted. The job is available at once, or after `delayMs`.
    */
   release(options?: { delayMs?: number; reason?: string; started?: boolean }): Promise<boolean>;
   /** Dead-letters the job. */
