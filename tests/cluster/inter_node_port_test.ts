@@ -55,8 +55,7 @@ async function call(port: number, method: number, { as, keys, purpose }: NonMemb
         nodeEpoch: crypto.randomUUID(),
         raftAddress: here,
         clientAddress: here,
-        // Regression: this value once made a single node conclude that its data directory was
-        // rolled back.
+        // A stranger's claim must not convince a single node that its directory was rolled back.
         pastNodeEpochs: { confirmed: null, pending: [] },
         rollbackCounter: 2 ** 40,
       }),

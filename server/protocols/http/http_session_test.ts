@@ -750,8 +750,7 @@ Deno.test("GET offsets yields to the event loop between many partitions", async 
   await client.ended;
 });
 
-// Regression test: 300 clients that never read their pages used 1 GB, because small pages cost as
-// much as large ones.
+// If a small page cost as much as a large one, 300 clients that never read would hold 1 GB.
 Deno.test("HttpSession reads only a little data for a size-limited page", async () => {
   const client = await TestClient.start();
   client.responses.charge(client.responses.capacityBytes, { owner: null });
