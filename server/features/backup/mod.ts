@@ -1,6 +1,6 @@
 /**
  * Backup and tiered storage in a bucket. Uses `server/metadata`, `server/replication` and the read
- * cache in `server/partitions`. A node loads this module only if it has a bucket.
+ * cache in `server/controller`. A node loads this module only if it has a bucket.
  *
  * - Formats: `names.ts` (object names), `data_object.ts` (records), `restore_point.ts` (restore
  *   points, snapshots).
