@@ -4,7 +4,6 @@
  * @module
  */
 
-import { Buffer } from "node:buffer";
 import type { Clock } from "../../world/clock.ts";
 import { InvalidRequestError, invalidTopicError } from "../common/mod.ts";
 import { type Command, COMMANDS, isTopicName, splitPartition } from "../../wire/mod.ts";
