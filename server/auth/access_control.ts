@@ -67,6 +67,8 @@ export interface AccessControlDeps {
    */
   readonly broker: () => Broker;
   readonly users: () => UserTable;
+  /** Signs the sessions that begin before the first user (session_tokens.ts). Default: none. */
+  readonly clusterSecret?: () => string;
   /** The record of logouts (metadata/ended_secrets.ts). */
   readonly sessions: {
     readonly state: () => MetadataState;
@@ -148,6 +150,7 @@ export class AccessControl {
     this.#tokens = new SessionTokens({
       credentialsOf: (name) => this.#credentialsOf(name),
       secret: () => users().secret,
+      clusterSecret: deps.clusterSecret ?? (() => ""),
     });
     this.#anonymous = new AnonymousCaller({
       ...deps,

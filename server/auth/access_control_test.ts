@@ -54,15 +54,19 @@ class World {
   });
 
   /** @param options.state Another node's metadata, to share with this one. */
-  constructor({ passwords = [], localToken = "token", state = new MetadataState() }: {
-    passwords?: string[];
-    localToken?: string;
-    state?: MetadataState;
-  } = {}) {
+  constructor(
+    { passwords = [], localToken = "token", state = new MetadataState(), clusterSecret = "" }: {
+      clusterSecret?: string;
+      passwords?: string[];
+      localToken?: string;
+      state?: MetadataState;
+    } = {},
+  ) {
     this.state = state;
     this.control = new AccessControl({
       broker: () => this.broker,
       users: () => this.state.users,
+      clusterSecret: () => clusterSecret,
       sessions: { state: () => this.state, end: () => assert.fail("no logout") },
       publicAcls: () => publicAclsOf(this.state),
       hasLogins: () => hasLogins(this.state),
@@ -234,21 +238,27 @@ Deno.test("The owner token bypasses login throttling for its host", async () => 
   assert.deepEqual([owner.user, waiting.user], [LOCAL_OWNER, null]);
 });
 
-Deno.test("Only a session that a node has seen survives the creation of the secret", async () => {
+Deno.test("A session survives the first user on all nodes, if it proves the cluster secret", async () => {
   const nowMs = 1e12;
-  const world = new World({ passwords: ["sesame"] });
-  const owner = world.open();
-  await owner.logInWith(bytes("sesame"));
-  const seen = await owner.issueToken(bytes("sesame"), nowMs + 5000);
-  const unseen = await owner.issueToken(bytes("sesame"), nowMs + 9000);
-  const userOf = async (token: string) => {
-    const access = world.open();
+  const passwords = ["sesame"];
+  const state = new MetadataState();
+  const tokenOf = async (clusterSecret: string) => {
+    const owner = new World({ passwords, state, clusterSecret }).open();
+    await owner.logInWith(bytes("sesame"));
+    return await owner.issueToken(bytes("sesame"), nowMs + 5000);
+  };
+  const userOf = async (token: string, options = {}) => {
+    const access = new World({ passwords, state, clusterSecret: "ours", ...options }).open();
     await access.resume(token, nowMs);
     return access.user;
   };
-  await userOf(seen);
-  world.state.users.secret = bytes("from the first user");
-  assert.deepEqual([await userOf(seen), await userOf(unseen)], [CLUSTER_OWNER, null]);
+  const [ours, foreign, bare] = [await tokenOf("ours"), await tokenOf("other"), await tokenOf("")];
+  assert.equal(await userOf(bare), CLUSTER_OWNER);
+  state.users.secret = bytes("from the first user");
+  assert.equal(await userOf(ours), CLUSTER_OWNER);
+  assert.equal(await userOf(ours, { passwords: ["changed"] }), null);
+  assert.deepEqual([await userOf(foreign), await userOf(bare)], [null, null]);
+  assert.equal(await userOf(`${bare}~${bare.split(".")[2]}`, { clusterSecret: "" }), null);
 });
 
 Deno.test("The owner token grants access only from the node's own host", async () => {

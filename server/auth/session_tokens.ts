@@ -12,8 +12,9 @@
  *   offline, because the signed message includes a cluster-wide secret.
  *
  * That secret is empty until the first user is created, but the cluster password can log in before.
- * A node keeps accepting those tokens if it has already seen them. ⛔ It must not accept just any
- * token without the secret, because anyone can compute one for a guessed password.
+ * Such a token ends with `~` and a second proof, whose message has the cluster secret instead. That
+ * one stays valid on all nodes when the first user is created. ⛔ The first one must not, because
+ * anyone can compute it for a guessed password.
  *
  * @module
  */
@@ -23,9 +24,7 @@ import type { ScramCredential, SessionId } from "../metadata/mod.ts";
 import { clientKeyOf, isProof, proofOf } from "./scram.ts";
 
 const BASE64_URL = { alphabet: "base64url", omitPadding: true } as const;
-const TOKEN = /^(\d{1,12})\.([\w-]{1,200})\.([\w-]{1,100})$/;
-/** Maximum number of tokens that stay valid when the secret is created. */
-const EARLY_TOKENS_MAX = 1000;
+const TOKEN = /^(\d{1,12})\.([\w-]{1,200})\.([\w-]{1,100})(?:~([\w-]{1,100}))?$/;
 
 /** Dependencies of {@link SessionTokens}. */
 export interface SessionTokensDeps {
@@ -33,13 +32,13 @@ export interface SessionTokensDeps {
   readonly credentialsOf: (name: string) => Promise<readonly ScramCredential[]>;
   /** Returns a secret that only the nodes have. */
   readonly secret: () => Uint8Array;
+  /** Returns the cluster secret, which is empty until the node belongs to a cluster. */
+  readonly clusterSecret: () => string;
 }
 
 /** Issues and verifies session tokens for `AccessControl`. */
 export class SessionTokens {
   readonly #deps: SessionTokensDeps;
-  /** The valid tokens that this node saw while the secret was empty, oldest first. */
-  readonly #earlyTokens = new Set<string>();
 
   constructor(deps: SessionTokensDeps) {
     this.#deps = deps;
@@ -54,10 +53,11 @@ export class SessionTokens {
     const payload = `${endS}.${encodedName}`;
     for (const credential of await this.#deps.credentialsOf(name)) {
       const clientKey = await clientKeyOf(credential, password);
-      const message = messageToSign(payload, this.#deps.secret());
-      const proof = proofOf(credential, clientKey, message);
-      if (!isProof(credential, proof, message)) continue;
-      return `${payload}.${proof.toBase64(BASE64_URL)}`;
+      const messages = this.#messagesToSign(payload);
+      const proofs = messages.slice(0, this.#deps.secret().length === 0 ? 2 : 1)
+        .map((message) => proofOf(credential, clientKey, message));
+      if (!isProof(credential, proofs[0]!, messages[0]!)) continue;
+      return `${payload}.${proofs.map((proof) => proof.toBase64(BASE64_URL)).join("~")}`;
     }
     throw new UnauthenticatedError("the password has changed: log in again");
   }
@@ -70,31 +70,27 @@ export class SessionTokens {
     token: string,
     nowMs: number,
   ): Promise<SessionId & { credential: ScramCredential } | null> {
-    const [, end, encodedName, encodedProof] = TOKEN.exec(token) ?? [];
+    const [, end, encodedName, encodedProof, secondProof = ""] = TOKEN.exec(token) ?? [];
     if (encodedProof === undefined || Number(end) * 1000 <= nowMs) return null;
     const name = new TextDecoder().decode(bytesOf(encodedName!));
-    const proof = bytesOf(encodedProof);
-    const secret = this.#earlyTokens.has(token) ? new Uint8Array(0) : this.#deps.secret();
-    const message = messageToSign(`${end}.${encodedName}`, secret);
+    const proofs = [encodedProof, secondProof].map(bytesOf);
+    const messages = this.#messagesToSign(`${end}.${encodedName}`);
     const credentials = await this.#deps.credentialsOf(name);
-    const credential = credentials.find((each) => isProof(each, proof, message));
-    if (credential === undefined) return null;
-    if (secret.length === 0) this.#addEarlyToken(token);
-    return { name, endS: Number(end), credential };
+    const credential = credentials.find((each) =>
+      messages.some((message, at) => isProof(each, proofs[at]!, message))
+    );
+    return credential === undefined ? null : { name, endS: Number(end), credential };
   }
 
-  #addEarlyToken(token: string): void {
-    const tokens = this.#earlyTokens.add(token);
-    if (tokens.size > EARLY_TOKENS_MAX) tokens.delete(tokens.values().next().value!);
+  /**
+   * Returns the message of each proof. SCRAM's messages start with `n=`, so a proof is never valid
+   * for both uses.
+   */
+  #messagesToSign(payload: string): string[] {
+    const { clusterSecret, secret } = this.#deps;
+    const secrets = [secret().toBase64(), ...clusterSecret() === "" ? [] : [clusterSecret()]];
+    return secrets.map((each) => `session ${payload} ${each}`);
   }
-}
-
-/**
- * Returns the message to sign. SCRAM's messages start with `n=`, so a proof is never valid for
- * both uses.
- */
-function messageToSign(payload: string, secret: Uint8Array): string {
-  return `session ${payload} ${secret.toBase64()}`;
 }
 
 /** Decodes Base64url. Malformed input yields an empty array, which matches no name or proof. */

@@ -27,8 +27,11 @@ const PROXY_HEADERS: readonly string[] = ["forwarded", "via", "x-forwarded-for",
 /** Lifetime of a browser session, in milliseconds. */
 const SESSION_MS = 12 * 3600 * 1000;
 
-/** Separates the token from the origin in a cookie. It never occurs in a token. */
-const ORIGIN_SEPARATOR = "~";
+/**
+ * A cookie is `TOKEN~ORIGIN`. A token's second proof has the same separator. It follows the origin,
+ * where release 0.8.0 ignores it.
+ */
+const SEPARATOR = "~";
 
 /**
  * Authenticates a request and returns its `Access`.
@@ -141,7 +144,8 @@ export function sessionCookie(
   request: RequestHead,
   { isSecure, origin, token }: { isSecure: boolean; origin: string; token: string },
 ): string {
-  return cookieText(request, { isSecure, value: token + ORIGIN_SEPARATOR + origin });
+  const value = token.split(SEPARATOR).toSpliced(1, 0, origin).join(SEPARATOR);
+  return cookieText(request, { isSecure, value });
 }
 
 /** Returns a `Set-Cookie` value that deletes the session cookie. */
@@ -182,8 +186,8 @@ function cookieIn(request: RequestHead): { token: string; origin: string } {
   if (cookies === undefined) return { token: "", origin: "" };
   const start = `${cookieName(request)}=`;
   const value = cookies.find((cookie) => cookie.startsWith(start))?.slice(start.length) ?? "";
-  const [token = "", origin = ""] = value.split(ORIGIN_SEPARATOR);
-  return { token, origin };
+  const parts = value.split(SEPARATOR);
+  return { token: parts.toSpliced(1, 1).join(SEPARATOR), origin: parts[1] ?? "" };
 }
 
 /** Returns the `Origin` header. ⛔ Validate it, because it is copied into a response header. */
