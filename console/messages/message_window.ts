@@ -97,8 +97,8 @@ export class MessageWindow {
   #requests = new AbortController();
   #pages: Page[] = [];
   #retryDirection: Direction = "older";
-  /** What open transactions hid when a request last reached the end of the topic. */
-  #behindTransaction: Omissions["behindTransaction"] = [];
+  /** The last page that reached the end of the topic. It lists what open transactions hid. */
+  #topicEnd: Partial<MessagePage> = {};
 
   /** @param onChange Called when a public field changes. */
   constructor(view: View, onChange: () => void, read: ReadPage = request) {
@@ -116,11 +116,12 @@ export class MessageWindow {
   /** What is missing from {@link messages}. */
   get omissions(): Omissions {
     const ends = offsetsOf(this.after ?? "");
+    const blockedAt = offsetsOf(this.#topicEnd.after ?? "");
     return {
       ...omissionsOf(this.#pages),
-      // The live feed passes a range when its transaction has ended.
-      behindTransaction: this.#behindTransaction.filter(({ firstOffset, partition }) =>
-        ends.get(partition)! <= firstOffset
+      // The live feed moves on when a transaction has ended. A view may start within its range.
+      behindTransaction: omissionsOf([this.#topicEnd]).behindTransaction.filter(({ partition }) =>
+        ends.get(partition)! <= blockedAt.get(partition)!
       ),
     };
   }
@@ -166,7 +167,7 @@ export class MessageWindow {
         found += page.messages.length;
         this.scanned += page.scanned;
         const isAtTopicEnd = direction === "newer" ? page.isEnd : from === null;
-        if (isAtTopicEnd) this.#behindTransaction = page.behindTransaction;
+        if (isAtTopicEnd) this.#topicEnd = { ...page, messages: [] };
         if (page.isEnd) this.ended.add(direction);
         if (page.isEnd || !this.isFiltered) break;
       }
@@ -245,7 +246,7 @@ export class MessageWindow {
     // merely gained partitions.
     if (page === null || after !== this.after) return;
     this.hasNew = page.messages.length > 0 || page.trimmed.length > 0;
-    if (page.isEnd && !this.hasNew) this.#behindTransaction = page.behindTransaction;
+    if (page.isEnd && !this.hasNew) this.#topicEnd = page;
     this.#onChange();
   }
 

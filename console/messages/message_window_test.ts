@@ -150,3 +150,22 @@ Deno.test("MessageWindow offers and lists a range that was deleted before it was
   await window.loadNew();
   assert.deepEqual(window.omissions.trimmed, trimmed);
 });
+
+Deno.test("MessageWindow names an open transaction that began before its start", async () => {
+  const behindTransaction = [{ partition: 0, firstOffset: 5, lastOffset: 10 }];
+  const empty = await new FakeTopic(0).read("?limit=1");
+  const page = { ...empty, before: "0:8@id", after: "0:8@id", behindTransaction };
+  const view: View = { ...VIEW, start: { at: "offset", offset: 8 } };
+  const window = new MessageWindow(view, () => {}, () => Promise.resolve(page));
+  await window.open();
+  assert.deepEqual(window.omissions.behindTransaction, behindTransaction);
+  window.add("newer", { ...empty, before: "0:8@id", after: "0:9@id" }, "0:8@id");
+  assert.deepEqual(window.omissions.behindTransaction, []);
+});
+
+Deno.test("MessageWindow accepts a page of release 0.8.0, which lists no transactions", async () => {
+  const { behindTransaction: _, ...page } = await new FakeTopic(1).read("?limit=1");
+  const window = new MessageWindow(VIEW, () => {}, () => Promise.resolve(page as MessagePage));
+  await window.open();
+  assert.deepEqual(window.omissions.behindTransaction, []);
+});
