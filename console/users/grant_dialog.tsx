@@ -18,6 +18,7 @@ import {
   apiPath,
   asRequestError,
   request,
+  RequestError,
   SessionContext,
   type User,
 } from "../api/mod.ts";
@@ -118,10 +119,10 @@ async function addUser(
   // Without this header, the request would change the password of an existing user with this name.
   const headers = { "if-none-match": "*" };
   await request(apiPath(["users", name]), { method: "PUT", headers, body }).catch((error) => {
-    const { code, message } = asRequestError(error);
+    const { code, status } = asRequestError(error);
     if (code !== "changed") throw error;
-    throw new Error(
-      `No ACLs were granted: ${message}. To grant them to that user, clear the password.`,
-    );
+    // Keep the code, because an earlier attempt of this dialog may have created the user.
+    const text = `The user ${name} already exists. To grant it the ACLs, clear the password.`;
+    throw new RequestError(status, code, text);
   });
 }

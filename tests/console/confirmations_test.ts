@@ -310,6 +310,25 @@ async function use(
     }
   });
 
+  await step("doesn't deny a new user's ACLs if the response was lost", async () => {
+    await goTo("users");
+    await page.getByRole("button", { name: "Grant access" }).click();
+    await dialog.getByLabel("Name").fill("lena");
+    await dialog.getByLabel("ACLs").selectOption("Read all topics");
+    await dialog.getByLabel("Password").fill("lost");
+    await page.route(/users\/lena$/, async (route) => {
+      await route.fetch();
+      await route.abort();
+    });
+    await dialog.locator("[type=submit]").click();
+    await dialog.getByText("not responding").waitFor();
+    await page.unrouteAll();
+    for (const text of ["has probably taken effect", "lena already exists"]) {
+      await dialog.locator("[type=submit]").click();
+      await dialog.getByText(text).waitFor();
+    }
+  });
+
   await step("changes only the user that it showed", async () => {
     await goTo("users/rita");
     await open("Remove…", "closes the user's sessions");
