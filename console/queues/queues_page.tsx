@@ -67,6 +67,8 @@ export function QueuesPage(): JSX.Element {
     ) ?? selected?.queue;
   const may = useMay();
   const mayCreate = may("read", "group") && may("read", "topic");
+  const seesAll = may("describe", "group", "*") && may("describe", "topic", "*");
+  const none = seesAll ? "No queues yet" : "No queues that you may describe";
   const close = () => {
     choose(null);
     polled.refresh();
@@ -99,7 +101,7 @@ export function QueuesPage(): JSX.Element {
         <>
           {queues.length === 0
             ? (
-              <Empty title={search === "" ? "No queues yet" : `No queues match “${search}”`}>
+              <Empty title={search === "" ? none : `No queues match “${search}”`}>
                 <p>
                   {mayCreate && "Create a queue here. "}
                   A queue appears when a worker or a share group first consumes from a topic.

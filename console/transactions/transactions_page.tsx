@@ -36,6 +36,7 @@ export function TransactionsPage(): JSX.Element {
   const polled = usePolled<TransactionList>(apiPath(["transactions"]), REFRESH_MS);
   const [selected, choose] = useState<Transaction | null>(null);
   const may = useMay();
+  const scope = may("describe", "transactionalId", "*") ? "" : " that you may describe";
   const close = () => {
     choose(null);
     polled.refresh();
@@ -44,13 +45,13 @@ export function TransactionsPage(): JSX.Element {
     <ItemPage
       name="Transactions"
       polled={polled}
-      summary={({ transactions }) => `${transactions.length} open`}
+      summary={({ transactions }) => `${transactions.length} open${scope}`}
     >
       {({ transactions }) => (
         <>
           {transactions.length === 0
             ? (
-              <Empty title="No open transactions">
+              <Empty title={`No open transactions${scope}`}>
                 <p>An open transaction blocks read_committed consumers until it ends.</p>
               </Empty>
             )

@@ -135,6 +135,14 @@ async function use(
     await page.unrouteAll();
   });
 
+  await step("doesn't deny the transactions and queues that it may not show", async () => {
+    await users.grant("rita", [{ operation: "describe", resource: "cluster", name: "" }]);
+    await open("transactions");
+    await main.getByText("No open transactions that you may describe").waitFor();
+    await open("queues");
+    await main.getByText("No queues that you may describe").waitFor();
+  });
+
   await step("explains a revoked right and a changed password", async () => {
     await open("topics/orders?live=1");
     await main.getByText("Waiting for messages").waitFor();
