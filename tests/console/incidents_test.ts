@@ -52,15 +52,9 @@ async function use(t: Deno.TestContext, port: number, page: Page): Promise<void>
   await client.register("orders");
   await client.produce("orders", ["a", "b", "c"]);
   await client.http("POST /v1/groups/billing/reset", { topic: "orders", offset: 1 });
-  const worker = [
-    PYTHON,
-    clientSource("crashing_worker.py"),
-    address,
-    "billing",
-    "orders",
-    "eos-1",
-  ];
-  await startProgram(worker, () => {}).ended;
+  const worker = [PYTHON, clientSource("crashing_worker.py"), address];
+  await startProgram([...worker, "fresh", "orders", "eos-0"], () => {}).ended;
+  await startProgram([...worker, "billing", "orders", "eos-1"], () => {}).ended;
 
   await step("confirms each destructive dialog of a busy queue", async () => {
     await client.createTopic("busy", { partitions: 2 });
@@ -135,6 +129,12 @@ async function use(t: Deno.TestContext, port: number, page: Page): Promise<void>
     await open("queues/reminders/q");
     await page.getByText("An open transaction (importer) holds back up to 2 jobs").waitFor();
     await assertUsable(page, "held-jobs");
+  });
+
+  await step("names a group's transaction before its first commit", async () => {
+    await open("groups/fresh");
+    await page.getByText(/Transaction eos-0 .* holds offsets of this group/).waitFor();
+    await assert.rejects(client.http("GET /v1/groups/unknown"), /not found/);
   });
 
   await step("leads from a group to the transaction that holds its offsets", async () => {

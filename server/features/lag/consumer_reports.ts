@@ -9,6 +9,7 @@ import { INTERNAL_OFFSETS_TOPIC } from "../groups/offsets/mod.ts";
 import { type QueueInfo, topicOfPartition } from "../../metadata/mod.ts";
 import type { NodeContext } from "../contract/mod.ts";
 import type { GroupsFeature } from "../groups/feature.ts";
+import { groupVersionOf } from "../groups/mod.ts";
 import type { QueuesFeature } from "../queues/feature.ts";
 import type { TransactionsFeature } from "../transactions/feature.ts";
 import type { QueueName } from "../queues/mod.ts";
@@ -81,7 +82,12 @@ export class ConsumerReports {
   /** Reports a group with the reasons for its lag. Returns `null` if it doesn't exist. */
   async inspectGroup(group: string): Promise<InspectedGroup | null> {
     const [report] = await this.groupReports(group);
-    return report === undefined ? null : await this.#inspector.inspect(report);
+    if (report !== undefined) return await this.#inspector.inspect(report);
+    // Until its first commit, a group without members exists only in an open transaction.
+    const unused = { type: null, state: "empty", members: [], positions: [], topics: [] } as const;
+    const version = groupVersionOf([], this.#deps.routes);
+    const pending = await this.#inspector.inspect({ ...unused, group, version, lag: 0 });
+    return pending.heldBy === undefined ? null : pending;
   }
 
   /** Returns the sampled lag of groups in the last `spanMs`. Default: one hour. */

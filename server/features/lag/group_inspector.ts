@@ -88,7 +88,9 @@ export class GroupInspector {
     const [{ rebalances, stalls }, found, holders] = await Promise.all([
       history.events(report.group),
       this.#findAll(lagging.slice(0, INSPECTED_MAX)),
-      lagging.length > 0 ? offsetHolders(transactions, clock) : null,
+      lagging.length > 0 || report.positions.length === 0
+        ? offsetHolders(transactions, clock)
+        : null,
     ]);
     const heldBy = holders?.get(report.group);
     const nowMs = clock.wallMs();
