@@ -101,7 +101,7 @@ export const USER_ROUTES: readonly Route[] = [
     description: "Omitted fields are unchanged. A new password logs the user out. " +
       "With `If-None-Match: *`, the request fails if the user exists.",
     params: UserPath,
-    headers: IfMatch.extend({ "if-none-match": z.literal("*").optional() }),
+    headers: IfMatch,
     json: UserChange,
     response: jsonOf(User, "The user"),
   }, async ({ broker, headers, json: { addAcls = [], password, quota }, params }) => {
