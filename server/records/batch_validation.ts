@@ -3,9 +3,10 @@
  * instead of an acknowledgement for messages that would block every consumer.
  *
  * The compression frame is always checked. Parsing the records is expensive, so that is done only
- * while a small CPU budget lasts, and skipped otherwise. On a quiet node every batch is checked, so
- * a faulty client gets an error for its first message. Under heavy load only a sample is, so
- * producers aren't slowed down.
+ * while a small CPU budget lasts, and skipped otherwise. On a quiet node every small batch is
+ * checked, so a faulty client gets an error for its first message. Under heavy load only a sample
+ * is, so producers aren't slowed down. A batch that costs more than the whole budget never is: with
+ * LZ4, one of more than 192 KiB of records.
  *
  * @module
  */
