@@ -138,6 +138,8 @@ export class AccessControl {
   #checks: PasswordChecks | null = null;
   #sharedAcls = new SharedAcls();
   readonly #refusals = new LogLimiter(REFUSAL_LOG_LIMIT);
+  /** The expiry of the first session that this process has issued, in Unix seconds. */
+  #firstSessionEndS = Infinity;
 
   constructor(deps: AccessControlDeps) {
     this.#deps = deps;
@@ -318,7 +320,9 @@ export class AccessControl {
   ): Promise<string> {
     const wanted = { name, endS: Math.floor(endMs / 1000) };
     const endS = freeSessionEndS(this.#deps.sessions.state(), wanted);
-    return await this.#tokens.issue(name, { endS, password });
+    const token = await this.#tokens.issue(name, { endS, password });
+    this.#firstSessionEndS = Math.min(this.#firstSessionEndS, endS);
+    return token;
   }
 
   /**
@@ -339,7 +343,12 @@ export class AccessControl {
   #callerOfSession(session: VerifiedSession): BrokerCaller | null {
     if ("credential" in session) {
       const { credential, name } = session;
-      return this.#ownerNamed(name)?.caller ?? this.callerOf(name, credential);
+      const owner = this.#ownerNamed(name);
+      if (owner === undefined) return this.callerOf(name, credential);
+      // ⛔ A node that has started without a quorum may lack recent logouts. The owner can still log
+      // in there, so it accepts the sessions from that login on. All have the same lifetime.
+      const mayHaveEnded = !this.#deps.areUsersKnown() && session.endS < this.#firstSessionEndS;
+      return mayHaveEnded ? null : owner.caller;
     }
     this.#requireExternalLogins();
     return this.externalCaller(session.identity);

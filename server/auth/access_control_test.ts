@@ -261,6 +261,27 @@ Deno.test("A session survives the first user on all nodes, if it proves the clus
   assert.equal(await userOf(`${bare}~${bare.split(".")[2]}`, { clusterSecret: "" }), null);
 });
 
+Deno.test("A node that starts without a quorum accepts only new sessions of the owner", async () => {
+  const logIn = async (world: World, endMs: number) => {
+    const owner = world.open();
+    await owner.logInWith(bytes("sesame"));
+    return await owner.issueToken(bytes("sesame"), endMs);
+  };
+  const old = await logIn(new World({ passwords: ["sesame"] }), 5000);
+  const restarted = new World({ passwords: ["sesame"] });
+  const userOf = async (token: string) => {
+    const access = restarted.open();
+    await access.resume(token, 0);
+    return access.user;
+  };
+  restarted.areUsersKnown = false;
+  assert.equal(await userOf(old), null, "the node may lack its logout");
+  const fresh = await logIn(restarted, 9000);
+  assert.deepEqual([await userOf(old), await userOf(fresh)], [null, CLUSTER_OWNER]);
+  restarted.areUsersKnown = true;
+  assert.equal(await userOf(old), CLUSTER_OWNER);
+});
+
 Deno.test("The owner token grants access only from the node's own host", async () => {
   const nowMs = 1e12;
   const first = new World();
