@@ -257,10 +257,19 @@ async function viewOf(address: string, user: string): Promise<{ verdict: object;
     statuses.push(response.status);
     texts.push(await response.text());
   }
-  const { problems } = await client.http<Cluster>("GET /v1/cluster");
+  const { partitionCount, problems, segmentCount, topicCount } = await client.http<Cluster>(
+    "GET /v1/cluster",
+  );
+  const totals = [topicCount, partitionCount, segmentCount];
   const { hiddenCount = 0, segments } = await client.http<Damage>("GET /v1/damage");
   const severities = problems.map(({ isPending, severity }) => isPending ? "pending" : severity);
-  const verdict = { exitCode, statuses, severities, damaged: segments.length + hiddenCount };
+  const verdict = {
+    exitCode,
+    statuses,
+    severities,
+    totals,
+    damaged: segments.length + hiddenCount,
+  };
   return { verdict, text: texts.join("\n") };
 }
 

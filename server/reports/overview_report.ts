@@ -79,7 +79,7 @@ export async function overviewReport(
   let isRestored = false;
   const misplaced = new MisplacedSegments(state, view);
   for (const partition of [...state.partitions.values()]) {
-    // The problems cover the cluster, whoever asks. Only their names are hidden.
+    // The totals and problems cover the cluster, whoever asks. Only the names are hidden.
     const name = view.isVisible(partition.topic.name) ? partition.name : null;
     if (++visited % ROWS_PER_CHECK === 0) await view.maybeYield();
     addHealth(unhealthy, { name, partition, view });
@@ -89,11 +89,10 @@ export async function overviewReport(
     if (isInternal(partition.topic.name)) continue;
     unhealthy.unreplicated.add(name, Number(openSegmentOf(partition).replicas.length === 1));
     if (!isBackedUp(partition.topic)) notBackedUp.add(partition.topic.name);
-    if (name === null) continue;
     topics.add(partition.topic.name);
     partitions++;
     segments += totalSegmentsOf(partition);
-    recent.push(partition);
+    if (name !== null) recent.push(partition);
     if (recent.length >= 2 * RECENT_PARTITIONS) recent = newestOf(recent);
   }
   return {
