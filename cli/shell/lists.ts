@@ -7,11 +7,13 @@
 import { apiPath } from "../../client/common/api_path.ts";
 import { ForbiddenError } from "../../client/common/errors.ts";
 import type { WalrusClient } from "../../client/mod.ts";
+import { isSuperuserAcl, operationsAllowedBy, type Resource } from "../../server/common/acls.ts";
 import type {
   Group,
   LocalNode,
   Node,
   Queue,
+  Session,
   Topic,
   User,
 } from "../../server/protocols/http/api.ts";
@@ -69,6 +71,20 @@ export function printList<Name extends "nodes" | "topics">(
     if (failure !== null) deps.warn(problemLine(failure));
     printTable(deps, { [name]: items }, { json, table: (_, columns) => table(items, columns) });
   });
+}
+
+/** Warns that a list may be incomplete, unless the user may describe all of these resources. */
+export async function warnIfFiltered(
+  client: Pick<WalrusClient, "http">,
+  { deps, noun, resources }: { deps: ShellDeps; noun: string; resources: readonly Resource[] },
+): Promise<void> {
+  const { acls } = await client.http<Session>("GET /v1/session");
+  const describesAll = (resource: Resource) =>
+    acls.some((acl) =>
+      acl.resource === resource && acl.name === "*" && operationsAllowedBy(acl).includes("describe")
+    );
+  if (acls.some(isSuperuserAcl) || resources.every(describesAll)) return;
+  deps.warn(`Only the ${noun} that you may describe are listed.`);
 }
 
 /** Returns the response, or `null` if the user isn't authorized. */

@@ -34,7 +34,7 @@ import { configOption, EXIT, FailureError } from "../common/mod.ts";
 import { isoTimeText } from "./cluster_view.ts";
 import { alignedTable } from "./table.ts";
 import { jobCommands, queuePath } from "./job_commands.ts";
-import { listOf } from "./lists.ts";
+import { listOf, warnIfFiltered } from "./lists.ts";
 import {
   type AllFlag,
   ifSameObject,
@@ -92,6 +92,7 @@ export function queuesCommand(deps: ShellDeps): Command {
       if (name !== undefined && queues.length === 1) {
         return await describe(queues[0]!.topic, queues[0]!.name);
       }
+      await warnIfFiltered(client, { deps, noun: "queues", resources: ["topic", "group"] });
       printTable(deps, { queues }, { json, table: (_, columns) => queuesTable(queues, columns) });
     })
     .addCommand(setCommand(deps))

@@ -10,6 +10,7 @@ import type { TransactionList } from "../../server/protocols/http/api.ts";
 import { printableText } from "../../world/mod.ts";
 import { FailureError } from "../common/mod.ts";
 import { NONE } from "./cluster_view.ts";
+import { warnIfFiltered } from "./lists.ts";
 import { alignedTable } from "./table.ts";
 import {
   ifUnchanged,
@@ -40,6 +41,7 @@ export function transactionsCommand(deps: ShellDeps): Command {
     })
     .clientAction(async (client, { json, name }: NounFlags) => {
       const list = await client.http<TransactionList>("GET /v1/transactions");
+      await warnIfFiltered(client, { deps, noun: "transactions", resources: ["transactionalId"] });
       list.transactions = selected(list.transactions, {
         deps,
         name,

@@ -220,3 +220,19 @@ Deno.test("A trim's preview says that it omits the groups which the user may not
     await run("grant bob describe group *");
     match(await preview(), /^walrus: The group hidden loses .*\n$/);
   }));
+
+Deno.test("transactions and queues say when the user's ACLs may hide rows", () =>
+  withCli(async (cli, password) => {
+    await cli("users", "add", "monitor", "--new-password-file", password, "--yes");
+    await cli("grant", "monitor", "describe", "cluster");
+    const warningOf = async (noun: string) =>
+      (await cli("--user", "monitor", "--password-file", password, noun))[2];
+    for (const noun of ["transactions", "queues"]) {
+      match(await warningOf(noun), RegExp(`Only the ${noun} that you may describe`));
+      strictEqual((await cli(noun))[2], "");
+    }
+    await cli("grant", "monitor", "describe", "topic", "*");
+    match(await warningOf("queues"), /Only the queues/);
+    await cli("grant", "monitor", "read", "group", "*");
+    strictEqual(await warningOf("queues"), "");
+  }));
