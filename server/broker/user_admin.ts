@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Random } from "../../world/mod.ts";
+import { type Random, suggestCommand } from "../../world/mod.ts";
 import { type Acls, type AuditLine, type CallTable, FREE, onCluster } from "../calls/mod.ts";
 import {
   ABSENT,
@@ -17,12 +17,14 @@ import {
   isUserName,
   newScramKeys,
   NO_QUOTA,
+  OutcomeUnknownError,
   type Quota,
   RejectedError,
   SCRAM_SALT_BYTES,
   scramKeys,
   type ScramMechanism,
   type UserReport,
+  wireMessage,
 } from "../common/mod.ts";
 import {
   ACL_NAME_RULE,
@@ -98,9 +100,10 @@ export interface UserApi {
   list(): Promise<readonly UserReport[]>;
   /**
    * Creates or alters a user. Returns the result, because a caller that changes its own password
-   * can't query it afterwards. `mustBeNew` rejects an existing user.
+   * can't query it afterwards. `mustBeNew` rejects an existing user, unless the call repeats one
+   * that has created the user and failed to grant its ACLs.
    *
-   * @throws {RejectedError}
+   * @throws {RejectedError | OutcomeUnknownError}
    */
   put(
     name: string,
@@ -173,8 +176,31 @@ export class UserAdmin implements UserApi {
     // These are two commands, so refuse before the first what would fail the second.
     if (!add.every(isValidAcl)) throw new RejectedError(ACL_NAME_RULE);
     requireLocalAcls(this.#deps.metadata.state, { user: name, add, remove: [] });
-    await this.#putAccount(name, change, options);
-    return await this.alterAcls(name, { add });
+    // ⛔ The account comes first. Otherwise a user that another request creates between the two
+    // commands would get these ACLs.
+    await this.#putAccount(name, change, options).catch(async (error) => {
+      const exists = options.mustBeNew && error instanceof ChangedError;
+      if (!exists || !await this.#lacksOnlyAcls(name, change)) throw error;
+    });
+    return await this.alterAcls(name, { add }).catch((error) => {
+      const command = suggestCommand("walrus cli users describe", [name]);
+      const text = `user ${name} was saved, but granting its ACLs failed: ${wireMessage(error)}. ` +
+        `Run ${command}, and grant the missing ones`;
+      throw error instanceof RejectedError
+        ? new RejectedError(text)
+        : new OutcomeUnknownError(text);
+    });
+  }
+
+  /** Whether the user is as the change has created it: with its password and quota, and no ACLs. */
+  async #lacksOnlyAcls(name: string, { password, quota = NO_QUOTA }: UserChange): Promise<boolean> {
+    const user = this.#user(name);
+    if (password === undefined || !user?.credentials.length) return false;
+    const credentials = await this.#derive(password, user.credentials);
+    const limits = Object.keys(NO_QUOTA) as (keyof Quota)[];
+    return hasKeys(this.#user(name), credentials) &&
+      limits.every((limit) => user.quota[limit] === quota[limit]) &&
+      !this.#deps.metadata.state.users.acls.has(name);
   }
 
   async #putAccount(

@@ -5,6 +5,8 @@ import {
   BASIC_OPERATIONS,
   ChangedError,
   NO_QUOTA,
+  OutcomeUnknownError,
+  UnavailableError,
 } from "../common/mod.ts";
 import { memoryUsers } from "../../tests/helpers/users/mod.ts";
 
@@ -46,6 +48,22 @@ Deno.test("UserAdmin.put() grants ACLs only with the user, and creates none for 
   await add("logs");
   await assert.rejects(add("other"), /already exists/);
   assert.deepEqual((await users.list()).map(({ acls }) => acls), [[READ_LOGS]]);
+});
+
+Deno.test("UserAdmin.put() says that only the ACLs have failed, and a repeat grants them", async () => {
+  const { users } = memoryUsers(() => ({}));
+  const add = (password: string) =>
+    users.put("alice", { password, addAcls: [READ_LOGS] }, { expected: [ABSENT], mustBeNew: true });
+  const { alterAcls } = users;
+  users.alterAcls = () => Promise.reject(new UnavailableError("no quorum"));
+  await assert.rejects(add("secret"), (error) => {
+    assert.match(`${error}`, /alice was saved.*no quorum.*grant the missing/);
+    return error instanceof OutcomeUnknownError;
+  });
+  users.alterAcls = alterAcls;
+  await assert.rejects(add("of another administrator"), ChangedError);
+  assert.deepEqual((await add("secret")).acls, [READ_LOGS]);
+  await assert.rejects(add("secret"), ChangedError);
 });
 
 Deno.test("UserAdmin adds and removes a user when a lost response causes a retry", async () => {

@@ -99,7 +99,9 @@ export const USER_ROUTES: readonly Route[] = [
     id: "putUser",
     summary: "Create or update a user",
     description: "Omitted fields are unchanged. A new password logs the user out. " +
-      "With `If-None-Match: *`, the request fails if the user exists.",
+      "With `If-None-Match: *`, the request fails if the user exists. " +
+      "`addAcls` is a second step. If only that has failed, repeating the request completes it, " +
+      "unless the user has other ACLs.",
     params: UserPath,
     headers: IfMatch,
     json: UserChange,
