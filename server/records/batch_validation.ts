@@ -3,10 +3,9 @@
  * instead of an acknowledgement for messages that would block every consumer.
  *
  * The compression frame is always checked. Parsing the records is expensive, so that is done only
- * while a small CPU budget lasts, and skipped otherwise. On a quiet node every small batch is
- * checked, so a faulty client gets an error for its first message. Under heavy load only a sample
- * is, so producers aren't slowed down. A batch that costs more than the whole budget never is: with
- * LZ4, one of more than 192 KiB of records.
+ * while a small CPU budget lasts, and skipped otherwise. Under heavy load only a sample is checked,
+ * so producers aren't slowed down. `BatchChecks` decides which batches are checked regardless of
+ * the budget, and checks the samples of large batches in slices.
  *
  * @module
  */
@@ -73,10 +72,8 @@ export function validateBatchRecords(
   const bytesMax = recordBytesMaxOf(batch);
   const canExceedLimit = codec !== "none" && bytesMax > DECOMPRESSED_BYTES_MAX;
   if (canExceedLimit && decompression.isSpent) throw tooLargeError();
-  const costBytes = RELATIVE_COST[codec] * bytesMax +
-    (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
   const isChecked = isRequired || canExceedLimit ||
-    decompression.tryChargeCheck(costBytes, recordCountOf(batch));
+    decompression.tryChargeCheck(checkCostOf(codec, bytesMax), recordCountOf(batch));
   if (!isChecked) return null;
   const startMs = decompression.nowMs();
   // A failed attempt allocates up to the limit.
@@ -88,6 +85,11 @@ export function validateBatchRecords(
   } finally {
     decompression.spendSince(startMs, workBytes);
   }
+}
+
+/** Returns the cost of validating records of this decompressed size, expressed in bytes. */
+export function checkCostOf(codec: Codec, recordBytes: number): number {
+  return RELATIVE_COST[codec] * recordBytes + (codec === "none" ? CHECK_BYTES : CODEC_BYTES);
 }
 
 /**

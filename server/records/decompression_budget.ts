@@ -40,7 +40,8 @@ const COPIED_BYTES_MAX = 128 * 1024;
 
 /**
  * The budget for optional validation of produced batches: `CHECKED_BYTES` per `CHECK_MS`. That is
- * about 1% of the CPU time.
+ * about 1% of the CPU time. Large batches, which each cost more than `CHECKED_BYTES`, have a second
+ * budget of the same rate.
  */
 const CHECKED_BYTES = 1024 * 1024;
 const CHECK_MS = 100;
@@ -90,6 +91,8 @@ export class DecompressionBudget {
   #checkedBytes = 0;
   #checkedSinceMs = -Infinity;
   #unchecked = 0;
+  /** The time from which the next large batch may be validated. */
+  #largeCheckDueMs = -Infinity;
   readonly metrics: Metrics = [
     defineMetrics({
       walrus_unreadable_records_total: counter(
@@ -136,8 +139,20 @@ export class DecompressionBudget {
       if (nowMs - this.#checkedSinceMs < CHECK_MS || cost > CHECKED_BYTES) return false;
       this.#checkedSinceMs = nowMs;
       this.#checkedBytes = 0;
+      this.#unchecked = 0;
     }
     this.#checkedBytes += cost;
+    return true;
+  }
+
+  /**
+   * Like {@link tryChargeCheck}, for the large batches that it always refuses. The pause after a
+   * check is proportional to its cost: 400 ms after one of 4 MiB.
+   */
+  tryChargeLargeCheck(bytes: number, messages: number): boolean {
+    const cost = bytes + ELEMENT_BYTES * messages;
+    if (cost <= CHECKED_BYTES || this.nowMs() < this.#largeCheckDueMs) return false;
+    this.#largeCheckDueMs = this.nowMs() + CHECK_MS * cost / CHECKED_BYTES;
     return true;
   }
 

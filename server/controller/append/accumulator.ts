@@ -15,6 +15,7 @@ import { type PartitionInfo, segmentBytesOf } from "../../metadata/mod.ts";
 import { ValueBatches } from "../../records/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import { AppendBuffers } from "./append_buffers.ts";
+import { BatchChecks } from "./batch_checks.ts";
 import { type AppendContext, PendingAppend, type TransactionalProducer } from "./pending_append.ts";
 import {
   encodedBytesOf,
@@ -53,6 +54,7 @@ export class Accumulator {
   readonly rejected: RejectedBatches = new RejectedBatches();
   readonly #context: AppendContext;
   readonly #time: RuleTime;
+  readonly #checks: WeakMap<Flow, BatchChecks> = new WeakMap();
   /** The appends that the next drain sends. */
   #ready: PendingAppend[] = listOf();
   /**
@@ -123,6 +125,11 @@ export class Accumulator {
     this.join(name, { flow: waiter.flow, isSequenced: false, lengthBytes })
       .addValues(values, waiter);
     return null;
+  }
+
+  /** Returns the checks of a connection. All requests of an HTTP connection share them. */
+  checksOf(flow: Flow): BatchChecks {
+    return this.#checks.getOrInsertComputed(flow, () => new BatchChecks(this.#context.routes));
   }
 
   /** Returns an empty append that is not sent until {@link submit} is called. */

@@ -9,6 +9,7 @@ import type { Crc32c } from "../../../storage/mod.ts";
 import { type Clock, NO_ITEMS } from "../../../world/mod.ts";
 import type { BufferLease } from "../../common/mod.ts";
 import {
+  checkCostOf,
   codecOf,
   type DecompressionBudget,
   firstTimestampOf,
@@ -16,6 +17,7 @@ import {
   hasSuspectFrame,
   maxTimestampOf,
   recordBytesMaxOf,
+  recordCountOf,
   type RecordSummary,
   setMaxTimestamp,
   validateBatchRecords,
@@ -45,6 +47,12 @@ const IDLE_MS = 10;
  */
 const EXPECTED = { ratioMax: 16, blockBytesMax: 4 * 1024 * 1024 } as const;
 
+/**
+ * A compressed batch is always validated if it is more than this many times as large as each batch
+ * that has passed on its connection. An encoder's fault may appear only in large batches.
+ */
+const UNCHECKED_GROWTH_MAX = 2;
+
 /** Validates the batches of one connection. Called by `ConnectionAppends`. */
 export class BatchChecks {
   /** Resolves when the connection may read further batches. `null` if it may do so now. */
@@ -62,6 +70,10 @@ export class BatchChecks {
    * right value.
    */
   #hadWrongHeader = false;
+  /** Whether a batch of this connection was malformed. All its batches are then decompressed. */
+  #hadMalformedBatch = false;
+  /** The largest declared size of a compressed batch that has passed, in bytes. */
+  #passedBytesMax = 0;
 
   constructor(
     deps: {
@@ -86,11 +98,13 @@ export class BatchChecks {
    * batch too, because a request can hold thousands of 1 KB batches that each decompress to
    * megabytes.
    *
+   * @param options.isDeferred Whether the batch couldn't be checked on arrival. It isn't sampled a
+   * second time.
    * @throws {RecordBatchError | TooLargeError}
    */
-  maybeCheck(batch: Uint8Array, topic: TopicInfo): boolean {
-    const { settings } = topic;
-    const isRequired = rulesNeedRecords(settings) || this.#isSuspect(batch, topic);
+  maybeCheck(batch: Uint8Array, topic: TopicInfo, { isDeferred = false } = {}): boolean {
+    const isRequired = isDeferred || rulesNeedRecords(topic.settings) ||
+      this.#isSuspect(batch, topic) || this.#isSample(batch);
     if (isRequired) {
       // Don't decompress a batch that its size already rules out.
       const unread = {
@@ -103,7 +117,12 @@ export class BatchChecks {
     }
     const isCharged = isRequired && codecOf(batch) !== "none";
     if (isCharged && !this.#fitsSlice(batch)) return false;
-    const summary = validateBatchRecords(batch, this.#decompression, { isRequired });
+    let summary: RecordSummary | null;
+    try {
+      summary = validateBatchRecords(batch, this.#decompression, { isRequired });
+    } catch (error) {
+      this.#onMalformed(error);
+    }
     if (isCharged) this.#charge(summary!.lengthBytes);
     this.#checkRecords(batch, topic, summary);
     return true;
@@ -120,14 +139,29 @@ export class BatchChecks {
       return lease.bytes;
     });
     try {
-      this.#checkRecords(
-        batch,
-        topic,
-        await this.#decompression.runInSlices(steps, recordBytesMaxOf(batch)),
-      );
+      const summary = await this.#decompression.runInSlices(steps, recordBytesMaxOf(batch))
+        .catch((error) => this.#onMalformed(error));
+      this.#checkRecords(batch, topic, summary);
     } finally {
       lease?.release();
     }
+  }
+
+  #onMalformed(error: unknown): never {
+    this.#hadMalformedBatch = true;
+    throw error;
+  }
+
+  /**
+   * Whether a compressed batch is validated as a sample of its connection, or of the node's large
+   * batches. `validateBatchRecords` samples the small ones.
+   */
+  #isSample(batch: Uint8Array): boolean {
+    const codec = codecOf(batch);
+    if (codec === "none") return false;
+    const bytes = recordBytesMaxOf(batch);
+    return bytes > UNCHECKED_GROWTH_MAX * this.#passedBytesMax ||
+      this.#decompression.tryChargeLargeCheck(checkCostOf(codec, bytes), recordCountOf(batch));
   }
 
   /**
@@ -154,6 +188,9 @@ export class BatchChecks {
 
   /** @param summary `null` if the records were not read. */
   #checkRecords(batch: Uint8Array, topic: TopicInfo, summary: RecordSummary | null): void {
+    if (summary !== null && codecOf(batch) !== "none") {
+      this.#passedBytesMax = Math.max(this.#passedBytesMax, recordBytesMaxOf(batch));
+    }
     const isHeaderWrong = summary !== null && summary.timestampMsMax !== maxTimestampOf(batch);
     if (isHeaderWrong && !hasAppendTime(topic.settings)) {
       this.#hadWrongHeader = true;
@@ -183,7 +220,7 @@ export class BatchChecks {
    */
   #isSuspect(batch: Uint8Array, { settings }: TopicInfo): boolean {
     if (codecOf(batch) === "none") return !hasExactMaxTimestamp(batch);
-    if (hasSuspectFrame(batch)) return true;
+    if (this.#hadMalformedBatch || hasSuspectFrame(batch)) return true;
     if (hasAppendTime(settings)) return false;
     return this.#hadWrongHeader || maxTimestampOf(batch) < firstTimestampOf(batch);
   }

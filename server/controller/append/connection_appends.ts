@@ -21,7 +21,7 @@ import {
 import { logStartOffsetOf } from "../../metadata/mod.ts";
 import type { Routes } from "../routing/routes.ts";
 import type { Accumulator } from "./accumulator.ts";
-import { BatchChecks } from "./batch_checks.ts";
+import type { BatchChecks } from "./batch_checks.ts";
 import { PartitionQueue, type QueueContext } from "./partition_queue.ts";
 import type { BatchWaiter, TransactionalProducer } from "./pending_append.ts";
 import { writerTagOf } from "./writer_tag.ts";
@@ -83,7 +83,7 @@ export class ConnectionAppends implements OrderedAppends {
   ) {
     this.#writerTag = owner === undefined ? null : writerTagOf(owner);
     this.#routes = routes;
-    this.#checks = new BatchChecks(routes);
+    this.#checks = accumulator.checksOf(flow);
     this.#context = {
       accumulator,
       clock: routes.clock,

@@ -361,7 +361,8 @@ export class PendingAppend implements BatchesWaiter {
     try {
       for (const reader = new RecordReader(this.#records.bytes); reader.next();) {
         const batch = reader.payload();
-        if (!checks.maybeCheck(batch, topic)) await checks.checkInSlices(batch, topic);
+        const isChecked = checks.maybeCheck(batch, topic, { isDeferred: this.isCheckDeferred });
+        if (!isChecked) await checks.checkInSlices(batch, topic);
         reader.largestTimestampMs = maxTimestampOf(batch);
       }
     } catch (error) {
