@@ -116,7 +116,8 @@ function Pages(
   useClusterHistory(history, cluster.value);
   const isSuperuser = mayOf(acls)("alter", "cluster");
   // Offer a login to anonymous users, because the node doesn't ask those with any ACL to log in.
-  const canLogIn = session !== null && user === null && !session.isClusterOpen;
+  // A node that can't verify the session may still accept the cluster password.
+  const canLogIn = user === null && !session?.isClusterOpen;
   return (
     <HistoryContext.Provider value={history}>
       <Shell

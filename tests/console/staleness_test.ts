@@ -86,6 +86,16 @@ async function use(
     }
   });
 
+  await step("offers a login if the node can't verify the session", async () => {
+    const json = { code: "unavailable", detail: "no quorum" };
+    await page.route(/v1\/session/, (route) => route.fulfill({ status: 503, json }));
+    await page.reload();
+    await button("Log in").click();
+    await page.getByRole("heading", { name: "Log in to Walrus" }).waitFor();
+    await page.unrouteAll();
+    await logIn("root");
+  });
+
   await step("keeps unsaved settings in another tab of the topic", async () => {
     await open("topics/orders/settings");
     await page.getByLabel("retention.ms", { exact: true }).fill("9d");

@@ -118,10 +118,10 @@ export function makeApp(deps: HttpDeps): App {
       if (HEALTH_PATH.test(path)) return null;
       const { startGate } = context.env.session.client.budgets;
       if (startGate.isClosed) await startGate.wait();
-      const access = await accessOf(request, context.env.session);
-      context.set("access", access);
       // A login carries a password, so it is not treated as anonymous access.
       const isLogin = path === SESSION_PATH && request.method === "POST";
+      const access = await accessOf(request, context.env.session, { isLogin });
+      context.set("access", access);
       const isPublic = path === METRICS_PATH && deps.hasPublicMetrics;
       const mustLogIn = access.mustLogIn && !isPublic;
       const isOpen = access.user === null && !mustLogIn && !isLogin;

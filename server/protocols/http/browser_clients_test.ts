@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { mock } from "node:test";
+import { AccessControl } from "../../auth/mod.ts";
+import { Passwords, UnavailableError } from "../../common/mod.ts";
 import { startTestNode } from "../../../tests/helpers/test_node.ts";
 
 const PAGE = "http://localhost:3000";
@@ -82,4 +85,16 @@ Deno.test("A listed origin may call the API, but never with the console's cookie
   assert.deepEqual((await send("OPTIONS /v1/topics", null, { origin: PAGE })).outcome, [204, PAGE]);
   const authorization = `Basic ${btoa(`ann:${login.password}`)}`;
   assert.deepEqual(await create("e", { authorization, origin: PAGE }), [201, PAGE]);
+});
+
+Deno.test("A cookie that the node can't verify doesn't prevent a login", async () => {
+  await using node = await startTestNode({ passwords: new Passwords(["sesame"]) });
+  const send = senderTo(node.address);
+  const headers = { cookie: `walrus-${node.address.split(":")[1]}=token` };
+  const refuse = () => Promise.reject(new UnavailableError("no quorum"));
+  mock.method(AccessControl.prototype, "callerWithToken", refuse);
+  using _ = { [Symbol.dispose]: () => mock.restoreAll() };
+  assert.equal((await send("GET /v1/session", null, headers)).outcome[0], 503);
+  const login = await send("POST /v1/session", '{"name":"","password":"sesame"}', headers);
+  assert.equal(login.outcome[0], 200);
 });

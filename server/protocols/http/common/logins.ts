@@ -35,12 +35,19 @@ const SEPARATOR = "~";
 
 /**
  * Authenticates a request and returns its `Access`.
+ *
+ * @param options.isLogin Whether the request replaces its cookie, which is then ignored. A node
+ * without a quorum can't verify a user's cookie, but must accept the cluster password.
  * @throws {UnauthenticatedError | UnavailableError}
  */
-export async function accessOf(request: RequestHead, session: HttpSession): Promise<Access> {
+export async function accessOf(
+  request: RequestHead,
+  session: HttpSession,
+  { isLogin }: { isLogin: boolean },
+): Promise<Access> {
   const { client } = session;
   const header = request.headers.get("authorization");
-  const { token } = cookieIn(request);
+  const token = isLogin ? "" : cookieIn(request).token;
   const from = forwardedFor(request);
   const hasCertificate = client.access.checkCertificate();
   if (header === null && token === "" && !hasCertificate) {
