@@ -75,7 +75,11 @@ export function rejectionOfValues(
   let largestBytes = 0;
   for (const { length } of values) largestBytes = Math.max(largestBytes, length);
   const error = violationOf(largestBytes, context);
-  return error && new RejectedValuesError(error, ({ length }) => violationOf(length, context));
+  if (error === null) return null;
+  // ⛔ Metadata changes a topic in place. A session calls `errorOf` to omit a value from its append,
+  // and again for the response. With a limit that was raised meanwhile, it would respond `OK`.
+  const frozen = { ...context, topic: { ...context.topic } };
+  return new RejectedValuesError(error, ({ length }) => violationOf(length, frozen));
 }
 
 /** Checks a value as a batch of its own. The encoder splits batches to fit the topic's limit. */
