@@ -76,7 +76,7 @@ export const WORKLOADS: readonly Omit<Workload, "conditions" | "servers">[] = [{
   title: "Light client",
   shape: "200 messages per second, while other clients run at the full rate",
   metric: P99,
-  result: "p50 / p99 beside a bulk load",
+  result: "p50 / p99 of a light client",
 }, {
   row: "cloud",
   title: "Cloud disk",
