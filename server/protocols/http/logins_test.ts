@@ -21,12 +21,15 @@ Deno.test("accessOf() verifies credentials once per connection, until the passwo
   const session = fake<HttpSession>({ client, lastLogin: null });
   const ask = (password: string) => {
     const headers = { authorization: `Basic ${btoa(`alice:${password}`)}` };
-    return accessOf(new Request("http://localhost/", { headers }), session);
+    return accessOf(new Request("http://localhost/", { headers }), session, { isLogin: false });
   };
   const first = await ask("one");
   assert.equal(first.user, "alice");
   assert.equal(await ask("one"), first);
-  assert.equal((await accessOf(new Request("http://localhost/"), session)).user, null);
+  assert.equal(
+    (await accessOf(new Request("http://localhost/"), session, { isLogin: false })).user,
+    null,
+  );
   await assert.rejects(ask("two"), UnauthenticatedError);
   const second = await ask("one");
   assert.notEqual(second, first);
