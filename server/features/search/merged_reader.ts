@@ -144,6 +144,16 @@ interface ReadyMessage extends ReadMessage {
   orderMs: number;
 }
 
+/** The result of one read of a partition. */
+interface Chunk {
+  readonly messages: ReadyMessage[];
+  /** The exclusive end offset. */
+  readonly end: number;
+  /** The size of all scanned messages, filtered or not. */
+  readonly bytes: number;
+  readonly gapStart?: number;
+}
+
 /**
  * A scanned message that waits for the decoder. `index` is its position among the scanned messages.
  */
@@ -377,7 +387,9 @@ class PartitionSource {
     let isLast = false;
     // A fetch may end with its segment or batch, but a merge needs the messages that follow.
     for (let at = this.position; at < endMax;) {
-      const { bytes, end, messages } = await this.#read(at, { count: endMax - at });
+      const read = await this.#readOn(at, { count: endMax - at, isLookahead: ready.length > 0 });
+      if (read === null) break;
+      const { bytes, end, messages } = read;
       if (ready.length + messages.length === 0) this.position = end;
       ready = ready.concat(messages);
       totalBytes += bytes;
@@ -389,6 +401,21 @@ class PartitionSource {
     this.#adaptChunk(totalBytes);
     this.#ready = ready.reverse();
     return isLast;
+  }
+
+  /**
+   * Returns `null` if a lookahead needs the bucket. The partitions would wait for it one after
+   * another, only to order the rare message with a wrong timestamp.
+   */
+  #readOn(
+    offset: number,
+    { count, isLookahead }: { count: number; isLookahead: boolean },
+  ): Promise<Chunk | null> {
+    if (!isLookahead) return this.#read(offset, { count });
+    return this.#read(offset, { count, isNonBlocking: true }).catch((error) => {
+      if (error instanceof WouldBlockError) return null;
+      throw error;
+    });
   }
 
   /**
@@ -433,18 +460,17 @@ class PartitionSource {
     this.#chunkMessages = Math.min(next, FILTERED_CHUNK_MESSAGES);
   }
 
-  /**
-   * Returns the messages, the exclusive `end` offset, and the `bytes` of all scanned messages,
-   * filtered or not.
-   */
   async #read(
     offset: number,
-    { count, allowsLarge = false }: { count: number; allowsLarge?: boolean },
-  ): Promise<{ bytes: number; end: number; gapStart?: number; messages: ReadyMessage[] }> {
+    { count, allowsLarge = false, isNonBlocking = this.isNonBlocking }: {
+      count: number;
+      allowsLarge?: boolean;
+      isNonBlocking?: boolean;
+    },
+  ): Promise<Chunk> {
     const { broker, topic: { topicId }, decompression, isBulk, scheduler } = this.#options;
     if (isBulk) await scheduler.next("request");
     const spec = { offset, count, maxBytes: this.#maxBytes, topicId };
-    const { isNonBlocking } = this;
     const fetched = decompression.readInTurn(() =>
       broker.fetch(this.#name, { ...spec, isNonBlocking })
     );

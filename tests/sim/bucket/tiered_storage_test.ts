@@ -301,7 +301,8 @@ Deno.test("One Fetch or HTTP read loads the offloaded data of many partitions co
       topic: { name: "t", topicId: (await broker.listOffsets("t")).topicId },
       places: new Map(all.map(({ index }) => [index, 0])),
     });
-    assert.equal((await reader.next())!.timestampMs, 0);
+    const first = JSON.parse(new TextDecoder().decode((await reader.next())!.found!));
+    assert.equal(Date.parse(first.timestamp), 0);
     assert.ok(clock.nowMs() - startMs < 200, `${clock.nowMs() - startMs} ms`);
     let count = 1;
     while (await reader.next() !== null) count++;
