@@ -6,6 +6,7 @@
  * checks its result. The size grows until the feature's fastest way takes a second, so that neither
  * the clock nor a program's start matters. The ways take turns, and a row shows its median. The
  * worst ratios come first. `--only` matches `FEATURE, SHAPE`. The seed is random by default.
+ * `--record` measures only the rows of the performance page, and writes them there.
  *
  * @module
  */
@@ -30,6 +31,17 @@ const RUN_MS_MIN = 1000;
 /** Bounds of the size that a run grows to. */
 const SCALE_MAX = 5;
 const INPUT_BYTES_MAX = 500e6;
+
+/** The interfaces that the performance page shows, by feature and shape. */
+const PUBLISHED: Readonly<Record<string, readonly string[]>> = {
+  "produce, small": ["client", "CLI", "HTTP"],
+  "produce, large": ["client"],
+  "consume, small": ["client", "CLI"],
+  "consume, large": ["client"],
+  "queue, small": ["client"],
+  "queue, large": ["client"],
+  "transaction, small": ["client"],
+};
 
 interface Run {
   readonly wallMs: number;
@@ -120,7 +132,7 @@ const rows: { ratio: number; cells: string[] }[] = [];
 for (const [feature, { counts, ways }] of Object.entries(FEATURES)) {
   for (const [shape, count] of Object.entries(counts) as [Shape, number][]) {
     const name = `${feature}, ${shape}`;
-    if (!name.match(flags.only)) continue;
+    if (flags.record ? !(name in PUBLISHED) : !name.match(flags.only)) continue;
     const values = await calibrate(Object.values(ways), shape, count);
     const large = await measureAll(Object.values(ways), values);
     const usual = await measureAll(Object.values(ways), values.slice(0, values.length / GROWTH));
@@ -129,6 +141,7 @@ for (const [feature, { counts, ways }] of Object.entries(FEATURES)) {
     const peer = vias[0]!.startsWith("kcat") ? 0 : fastest;
     for (const [index, { clientMs, peakMiB, serverMs, wallMs }] of large.entries()) {
       if (vias[index]!.startsWith("kcat")) continue;
+      if (flags.record && !PUBLISHED[name]!.includes(vias[index]!)) continue;
       const ratio = large[peer]!.wallMs / wallMs;
       const growth = (serverMs + clientMs) / (usual[index]!.serverMs + usual[index]!.clientMs);
       const perMessage = [serverMs, clientMs].map((ms) => 1000 * ms / values.length);
