@@ -49,10 +49,24 @@ function damage(more: Partial<DamagedSegment>): Findings {
 
 function backup(more: Partial<NonNullable<NodeStatus["bucket"]>>): Findings {
   const bucket = fake<NonNullable<NodeStatus["bucket"]>>({
-    ...{ url: "s3://b", prefix: "p", problem: null, warnings: [], unseenNodes: [], isCopy: false },
-    ...{ isLagKnown: true, backupLagMs: 0, lagThresholdMs: 1, restorePointMs: 1, pendingBytes: 0 },
-    ...{ error: null, sweepError: null, damage: null, silent: [], missing: [] },
-    ...{ isVerified: true, unverifiedMs: 0 },
+    url: "s3://b",
+    prefix: "p",
+    problem: null,
+    warnings: [],
+    unseenNodes: [],
+    isCopy: false,
+    isLagKnown: true,
+    backupLagMs: 0,
+    lagThresholdMs: 1,
+    restorePointMs: 1,
+    pendingBytes: 0,
+    error: null,
+    sweepError: null,
+    damage: null,
+    silent: [],
+    missing: [],
+    isVerified: true,
+    unverifiedMs: 0,
     ...more,
   });
   return { status: { bucket } };
@@ -93,8 +107,13 @@ function transaction(more: Findings["transaction"]): Findings {
   return {
     status: { openTransactions: [{ ...open, partition, transaction: "1", heldMessages: 1 }] },
     transaction: {
-      ...{ ...open, transactionalId: SECRET, owner: SECRET, timeoutMs: 90_000, state: "open" },
-      ...{ partitions: [partition], groups: [SECRET] },
+      ...open,
+      transactionalId: SECRET,
+      owner: SECRET,
+      timeoutMs: 90_000,
+      state: "open",
+      partitions: [partition],
+      groups: [SECRET],
       waiting: [{ ...open, partition, messageCount: 1, groups: [SECRET], queues: [SECRET] }],
       ...more,
     },
@@ -103,8 +122,13 @@ function transaction(more: Findings["transaction"]): Findings {
 
 const ACCESS = { publicPrincipals: [], oldPasswords: 0, oldPasswordUsers: [] };
 const FAILING_JOB = fake<NodeStatus["jobs"][number]>({
-  ...{ name: "retention", state: "failing", successes: 0, failures: 1, lastSuccessMs: null },
-  ...{ lastErrorMs: 1, lastError: ERROR },
+  name: "retention",
+  state: "failing",
+  successes: 0,
+  failures: 1,
+  lastSuccessMs: null,
+  lastErrorMs: 1,
+  lastError: ERROR,
   problem: { severity: "warning", impact: "", advice: "", forMs: 1, subjects: 1, error: ERROR },
 });
 
@@ -166,8 +190,12 @@ const KINDS: Record<string, Findings> = {
   "offloaded segments without a bucket": {
     status: {
       tieredStorage: {
-        ...{ hasBucket: false, restorePoint: "none", inOtherPrefixes: {} },
-        ...{ offloadedSegments: 1, offloadedBytes: 1, rehydratingSegments: 0 },
+        hasBucket: false,
+        restorePoint: "none",
+        inOtherPrefixes: {},
+        offloadedSegments: 1,
+        offloadedBytes: 1,
+        rehydratingSegments: 0,
       },
     },
   },
