@@ -25,9 +25,11 @@ Deno.test("WalrusClient registers topics, produces and consumes messages, and re
   await bench.run(client.put("t", "text"));
   await bench.run(client.put("t", Uint8Array.of(0, 255, 10)));
   await bench.run(client.put("t", ""));
+  await bench.run(client.put("t", "größer 🎉"));
   deepStrictEqual(await bench.run(client.get("t")), new TextEncoder().encode("text"));
   deepStrictEqual(await bench.run(client.get("t")), Uint8Array.of(0, 255, 10));
   deepStrictEqual(await bench.run(client.get("t")), new Uint8Array(0));
+  deepStrictEqual(await bench.run(client.get("t")), new TextEncoder().encode("größer 🎉"));
   strictEqual(await bench.run(client.get("t")), null);
   strictEqual((await bench.run(client.state("t"))).current_segment, 1);
   strictEqual((await bench.run(client.metrics())).state, "Leader");
@@ -91,6 +93,7 @@ Deno.test("WalrusClient rejects invalid requests without sending them", async ()
   const client = await bench.connect({ maxFrameBytes: 100 });
   await rejects(client.register("a/b"), InvalidRequestError);
   await rejects(client.put("t", new Uint8Array(95)), /the limit is 100/);
+  await rejects(bench.run(client.put("t", "é".repeat(48))), /A message of 96 bytes/);
   for (const text of ["\ud83c", "party 🎉".slice(0, 7)]) {
     const isShown = /A message cannot be encoded as UTF-8: "(party )?\\ud83c" has a lone surrogate/;
     await rejects(client.put("t", text), isShown);

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { crc32cByTables as crc32c, RecordBatchBuilder, RecordReader } from "../../storage/mod.ts";
+import { BATCH_HEADERS_MAX, HEADERS_MAX } from "../../wire/batch_header.ts";
+import { RecordWriter } from "../../wire/record_writer.ts";
 import {
   batchesIn,
   checkProducedBatch,
@@ -8,6 +10,7 @@ import {
   encodeValues,
   kafkaRecordsOf,
   type Message,
+  MessageReader,
   messagesOf,
   readMessages,
 } from "./mod.ts";
@@ -172,4 +175,21 @@ Deno.test("kafkaRecordsOf() concatenates batches in place", () => {
     kafkaRecordsOf({ bytes, firstOffset: 0 }, options.leaderEpoch).records[0]!.buffer,
     bytes.buffer,
   );
+});
+
+Deno.test("MessageReader counts the headers before a mark toward the batch's limit", () => {
+  const headers = Array(HEADERS_MAX).fill({ name: "", value: null });
+  const readable = BATCH_HEADERS_MAX / HEADERS_MAX;
+  // Unlike the server's writer, this one doesn't enforce the limit.
+  const writer = new RecordWriter();
+  for (let offset = 0; offset <= readable; offset++) {
+    writer.add({ offset, timestampMs: 0, key: null, value: null, headers });
+  }
+  const records = new RecordBatchBuilder();
+  records.addBatch(writer.finish(options), { messages: readable + 1, timestampMs: 0 });
+  const stored = { bytes: records.bytes, firstOffset: 0 };
+  const earlier = new MessageReader(stored, { offset: readable - 1 });
+  assert.ok(earlier.next());
+  const reader = new MessageReader(stored, { offset: readable - 1, mark: earlier.mark });
+  assert.deepEqual([reader.next(), reader.next()], [true, false]);
 });
