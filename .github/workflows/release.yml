@@ -34,7 +34,9 @@ jobs:
         run: |
           mkdir dist/unpacked
           tar -xf dist/release/walrus-*-linux-x86_64.tar.gz -C dist/unpacked --strip-components=1
-          WALRUS_EXECUTABLE=$PWD/dist/unpacked/walrus deno task test:cluster
+          export WALRUS_EXECUTABLE=$PWD/dist/unpacked/walrus
+          deno task test:cluster
+          deno test -A tests/cluster/put_kills_test.ts tests/cluster/put_resumes_test.ts
       - uses: actions/upload-artifact@v7
         with:
           name: release

@@ -76,7 +76,7 @@ const CLUSTER_FILES = [
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
   ...clusterFiles("server_certificates", "cli_login", "sink", "shared_connection", "topic_rules"),
   ...clusterFiles("hostile_names", "http_close", "foreign_directories", "suggested_commands"),
-  ...clusterFiles("put_kills", "put_resumes", "closed_cluster"),
+  ...clusterFiles("closed_cluster"),
 ];
 
 /** Builds the executable, and tests a cluster of it. */
@@ -114,6 +114,8 @@ export const SUITES = {
         fileStep,
       ),
       filteredStep(CRASH_FILE, /restart of one node|The shared cursor/),
+      // Not in `test:cluster`, which may take eight minutes on two cores.
+      ...clusterFiles("put_kills", "put_resumes").map(fileStep),
       // Not in `test:cluster`, because it needs the git history and a Kafka client.
       ...clusterFiles("rolling_upgrade").map(fileStep),
       ...["outbox", "readers"].map((name) => fileStep(`tests/npm/${name}_test.ts`)),

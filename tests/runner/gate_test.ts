@@ -10,6 +10,7 @@ import { clusterFiles } from "./test_files.ts";
 const REQUIRED_FILES = [
   ...clusterFiles("protocol", "real_logs", "rollover", "crash", "shared_cursor", "multi_topic"),
   ...clusterFiles("kafka_producers", "http", "queues", "synced", "mirror", "client_certificates"),
+  ...clusterFiles("put_kills", "put_resumes"),
   "storage/log_store_faults_test.ts",
   "tests/sim/lasting/lasting_faults_test.ts",
   "tests/sim/seeded/crash_steps_test.ts",
