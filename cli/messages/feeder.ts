@@ -4,6 +4,7 @@
  * @module
  */
 
+import { crc32 } from "node:zlib";
 import { rejectsRecord } from "../../client/producer/partition_producer.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { MAX_FRAME_BYTES_DEFAULT } from "../../wire/mod.ts";
@@ -20,7 +21,7 @@ import { type Load, LoadError } from "./load.ts";
 import { START_BYTES, startOf } from "./progress_choice.ts";
 import { decodeLines, type Progress } from "./progress_file.ts";
 import type { LoadFailure } from "./rejects.ts";
-import { encodeAll } from "./schemas.ts";
+import { encodeAll, type SchemaFlags } from "./schemas.ts";
 import type { SearchedProgress } from "./unconfirmed_batches.ts";
 import type { PutFlags } from "../shell/message_flags.ts";
 
@@ -202,6 +203,7 @@ export class Feeder {
   async #takeOver(): Promise<void> {
     const { checksum, earlier: { check }, hasCopies, identity, ledger, search } = this.#options;
     const load = this.#load;
+    await this.#requireOrder();
     const repeats = [];
     for (const { foundLines, isAbsent, ...progress } of await search()) {
       const isTombstone = (line: number) => this.#parse(this.#sentLineAt(line))?.fields[1] === null;
@@ -229,6 +231,28 @@ export class Feeder {
     const done = ledger.doneLines();
     await this.#takeKept(range(ledger.takenLine, check.lastLine).filter((line) => !done.has(line)));
     ledger.takenLine = check.lastLine;
+  }
+
+  /**
+   * A corrected line may have another key, whose later lines an earlier run has sent. ⛔ Call it
+   * before the ledger starts: a record may make the correction part of the verified input.
+   */
+  async #requireOrder(): Promise<void> {
+    const { checksum, earlier: { check: { exempt } }, flags, ledger } = this.#options;
+    if (exempt === null || crc32(checksum.lineAt(exempt.line)) === exempt.checksum) return;
+    const lines = [exempt.line, ...ledger.sentLines().values().filter((at) => at > exempt.line)];
+    const keys = await Array.fromAsync(
+      this.#convert(lines, this.#sentLineAt, { keySchema: flags.keySchema }),
+      ([, each]) => {
+        if (each instanceof Error && !isLineFault(each)) throw each;
+        return each instanceof Error ? undefined : each?.fields[0]?.toBase64();
+      },
+    );
+    if (keys[0] === undefined || !keys.includes(keys[0], 1)) return;
+    throw new LoadError(
+      "the corrected line could be stored after later lines of its key. " +
+        "Make it blank, and send it separately if you still want it",
+    );
   }
 
   /** Returns a line as the earlier run has read it. */
@@ -262,14 +286,15 @@ export class Feeder {
   async *#convert(
     lines: readonly number[],
     bytesOf: (line: number) => Uint8Array,
+    flags: SchemaFlags = this.#options.flags,
   ): AsyncGenerator<[line: number, Converted]> {
-    const { flags, http: send, topic } = this.#options;
+    const { http: send, topic } = this.#options;
     const parsed = lines.map((line) => this.#maybeParse(bytesOf(line)));
     const isMessage = (each: Converted): each is LineMessage =>
       each !== null && !(each instanceof Error);
     const encoded = encodeAll(parsed.filter(isMessage), { flags, send, topic });
     for (const [index, each] of parsed.entries()) {
-      const mustEncode = this.#hasSchema && isMessage(each);
+      const mustEncode = (flags.keySchema ?? flags.valueSchema) !== undefined && isMessage(each);
       yield [lines[index]!, mustEncode ? (await encoded.next()).value! : each];
     }
   }

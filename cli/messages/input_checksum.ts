@@ -22,8 +22,8 @@ export interface InputCheck {
   readonly lastLine: number;
   /** With `exempt`, it covers only the lines before that one. */
   readonly checksum: number;
-  /** A line that may change, and the checksum of the lines after it. */
-  readonly exempt: { readonly line: number; readonly checksumAfter: number } | null;
+  /** A line that may change, its own checksum, and that of the lines after it. */
+  readonly exempt: Readonly<Record<"line" | "checksum" | "checksumAfter", number>> | null;
   /**
    * The length of the last line, if the input has ended without a delimiter. The program that wrote
    * the input may have failed there, so that line may be longer the next time.
@@ -161,7 +161,8 @@ export class InputChecksum {
       checksumAfter = continued({ checksum: checksumAfter, delimiter }, range);
     }
     const cutBytes = lastLine === this.#lastLine ? this.#cutBytes : undefined;
-    return { ...before, lastLine, exempt: { line, checksumAfter }, cutBytes };
+    const exempt = { line, checksum: crc32(this.lineAt(line)), checksumAfter };
+    return { ...before, lastLine, exempt, cutBytes };
   }
 
   /** Returns a kept line. */

@@ -116,6 +116,11 @@ export class Ledger {
     return new Set([...this.#done.map(({ list }) => decodeLines(list)), ...this.#newDone].flat());
   }
 
+  /** Returns the lines of `done`, and the unconfirmed ones. */
+  sentLines(): Set<number> {
+    return new Set([...this.doneLines(), ...this.unconfirmedLines()]);
+  }
+
   onChanged(queue: LineQueue): void {
     this.#queues.add(queue);
     this.#changed.add(queue);
@@ -171,7 +176,7 @@ export class Ledger {
     this.#collect();
     const { file, input } = this.#options;
     const { check, line } = this.fields;
-    const sent = new Set([...this.doneLines(), ...this.unconfirmedLines()]);
+    const sent = this.sentLines();
     const isEnded = failure === null && !this.broken.signal.aborted;
     // ⛔ A line that may be stored must not change. Nor may the part of a cut line that is stored.
     const isPending = failure !== null && failure.line > line && !sent.has(failure.line);

@@ -73,8 +73,6 @@ export class Load {
   readonly #failure: AbortController = new AbortController();
   /** It spreads the keyless lines of small loads. */
   readonly #seed: number;
-  /** The line that the user may have corrected since the earlier run. */
-  readonly #exemptLine: number | undefined;
   /** The hashes that explain the partitions of all exported keys so far. */
   #hashes: typeof HASHES = HASHES;
   #init: ProducerInit;
@@ -93,7 +91,6 @@ export class Load {
     this.#sender = new BatchSender(deps);
     this.#init = init;
     this.#seed = Number(init.producerId.slice(-6));
-    this.#exemptLine = ledger.fields.check.exempt?.line;
   }
 
   /** Call it before the messages of each part of the input. It picks up added partitions. */
@@ -126,20 +123,8 @@ export class Load {
     if ((fields[1]?.length ?? 0) > MAX_FRAME_BYTES_DEFAULT) {
       throw new FailureError(`the message exceeds the limit of ${MAX_FRAME_BYTES_DEFAULT} bytes`);
     }
-    if (line === this.#exemptLine && fields[0] !== null) this.#requireOrder(line, message);
     const target = this.partitions[partition] ?? this.#open(partition, { isAbsent: false });
     this.#send(target, { line, record });
-  }
-
-  /** A corrected line may have another key, whose partition was ahead in the earlier run. */
-  #requireOrder(line: number, message: LineMessage): void {
-    const { fields: { partitionCount }, partitions } = this.#options.ledger;
-    const partition = this.#partitionOf(line, message, partitionCount);
-    if (((this.partitions[partition] ?? partitions.get(partition))?.doneLine ?? 0) <= line) return;
-    throw new LoadError(
-      "the corrected line could be stored after later lines of its key. " +
-        "Make it blank, and send it separately if you still want it",
-    );
   }
 
   /** Sends the unconfirmed batches of an earlier run again. Only the node may reject them. */
@@ -196,9 +181,6 @@ export class Load {
         .then(({ topicId }) => topicId !== this.#init.topicId, isUnknown));
     if (isGone) throw this.#recreatedError();
     const failure = failures.sort((a, b) => a.line - b.line)[0] ?? null;
-    if (failure?.line !== this.#exemptLine) {
-      ledger.fields.partitionCount = this.#init.partitionCount;
-    }
     ledger.stop(failure);
     const { aborted, reason } = ledger.broken.signal;
     return aborted ? { line: ledger.fields.line + 1, error: reason } : failure;
@@ -223,7 +205,8 @@ export class Load {
     target.add(line, record, lengthBytes);
   }
 
-  #partitionOf(line: number, message: LineMessage, count = this.#init.partitionCount): number {
+  #partitionOf(line: number, message: LineMessage): number {
+    const count = this.#init.partitionCount;
     const { partition: named, topic } = this.#options;
     const { fields: [key], partition: own } = message;
     if (own === undefined) {
@@ -233,7 +216,7 @@ export class Load {
         : Math.floor(this.#seed + line / STICKY_LINES) % count;
     }
     if (named === null && !this.#options.keepsPartitions) this.#requireSamePlace(message);
-    if ((named === null || own === named) && own < this.#init.partitionCount) return own;
+    if ((named === null || own === named) && own < count) return own;
     const conflict = named === null
       ? `${topic} has no such partition. Add partitions, or pass`
       : `the target is ${topic}/${named}. Pass`;

@@ -36,8 +36,6 @@ export interface Progress {
   readonly check: InputCheck;
   readonly done: readonly LineList[];
   readonly partitions: readonly PartitionProgress[];
-  /** The topic's number of partitions when the line of `check.exempt` failed. */
-  readonly partitionCount: number | undefined;
   /** The totals of all runs. */
   readonly storedCount: number;
   readonly rejectedCount: number;

@@ -177,7 +177,6 @@ function freshProgress(topicId: string, options: PutOptions): Progress {
     check: NO_CHECK,
     done: [],
     partitions: [],
-    partitionCount: undefined,
     storedCount: 0,
     rejectedCount: 0,
     rejects: null,

@@ -5,6 +5,7 @@ import { crc32 } from "node:zlib";
 import { encodeLines, readProgress } from "./progress_file.ts";
 import type { WalrusClient } from "../../client/mod.ts";
 import { withCli } from "../../tests/helpers/cli_run.ts";
+import { partitionOfKey } from "../../wire/mod.ts";
 
 interface Row {
   key?: string;
@@ -227,6 +228,45 @@ Deno.test("A corrected line doesn't follow later lines of its key after the topi
       assert.match(error, /after later lines of its key/);
     }
     assert.match((await cli("put t --json", linesOf(rows))).out, /"ok":true/);
+  }));
+
+/** Returns keys that have these partitions in a topic of two and of three partitions. */
+function keysAt(ofTwo: number, ofThree: number): string[] {
+  return Array.from({ length: 100 }, (_, at) => `k${at}`).filter((key) =>
+    partitionOfKey(Buffer.from(key), 2) === ofTwo && partitionOfKey(Buffer.from(key), 3) === ofThree
+  );
+}
+
+Deno.test("A corrected line doesn't follow a later line of its key that a second run has stored", () =>
+  withCli(async ({ cli, client, progress }) => {
+    await client.createTopic("t", { partitions: 2 });
+    const keys = [keysAt(0, 0)[0]!, keysAt(0, 2)[0]!, keysAt(1, 1)[0]!];
+    const rows = keys.map((key, at) => ({ key, text: `${at}` }));
+    const broken = linesOf([{ ...rows[0]!, ...FAR_FUTURE }, ...rows.slice(1)]);
+    await cli("put t --json", broken);
+    await client.alterTopic("t", { partitions: 3 });
+    assert.match((await cli("put t --json", broken)).error, /Stopped at line 1/);
+    const stopped = fs.readFileSync(progress, "utf8");
+    const { error } = await cli(
+      "put t --json",
+      linesOf(rows.with(0, { key: keys[1]!, text: "0" })),
+    );
+    assert.match(error, /after later lines of its key/);
+    // So a kill during the refused run can't make the next one accept the correction.
+    assert.equal(fs.readFileSync(progress, "utf8"), stopped);
+  }));
+
+Deno.test("An unchanged line is stored after its key has moved to a partition that is ahead", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t", { partitions: 2, settings: { "max.message.bytes": 2000 } });
+    const [key, ahead] = [keysAt(0, 1)[0]!, keysAt(1, 1)[0]!];
+    const rows = [{ key, text: "0" }, { key, text: "1".padEnd(3000) }, { key: ahead, text: "2" }];
+    await cli("put t --json", linesOf([{ ...rows[0]!, ...FAR_FUTURE }, ...rows.slice(1)]));
+    await client.alterTopic("t", { partitions: 3 });
+    assert.match((await cli("put t --json", linesOf(rows))).error, /Stopped at line 2/);
+    await client.alterTopic("t", { settings: { "max.message.bytes": 10_000 } });
+    assert.equal((await cli("put t --json", linesOf(rows))).error, "");
+    assert.deepEqual(byKey(await stored(client, "t")), byKey(rows));
   }));
 
 Deno.test("put names --resend if the node rejects a line that it may have stored", () =>

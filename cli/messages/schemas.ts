@@ -19,7 +19,7 @@ const BATCH_BYTES = 64 * 1024;
 
 /** The flags of `put` that select schemas. */
 export interface SchemaFlags {
-  keySchema?: string;
+  keySchema?: string | undefined;
   valueSchema?: string;
 }
 
