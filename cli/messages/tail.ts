@@ -131,7 +131,12 @@ async function printRanges(
   const { topic } = splitPartition(name)!;
   const awaitPipe = options.group === undefined ? null : watchOutputPipe();
   const loop = ranges(client[INTERNALS].tailDeps, name, { ...options, autoCommit: true });
+  let response: ArrayBuffer | null = null;
   for await (const range of loop) {
+    // Free the previous response, so that the next one reuses the memory. ⛔ Its ranges share one
+    // buffer, and an export takes them in another order. So only another buffer shows their end.
+    if (response !== range.bytes.buffer) response?.transfer(0);
+    response = range.bytes.buffer as ArrayBuffer;
     const cursor = new MessageCursor(range.bytes, range);
     if (hasDecoding) {
       const messages = function* () {
@@ -143,7 +148,6 @@ async function printRanges(
     } else sink.printAll(cursor);
     sink.printer.flush();
     for (const skipped of cursor.unreadable) options.onUnreadable!(skipped);
-    freeIfLast(range.bytes);
     const pipe = await awaitPipe?.(options.signal!);
     // A reader that leaves before the last message may not have wanted all that it has read.
     if (pipe?.isClosed && (!pipe.isRead || sink.left > 0)) throw new Deno.errors.BrokenPipe();
@@ -153,14 +157,6 @@ async function printRanges(
     if (options.group !== undefined) await loop.commit(cursor);
     break;
   }
-}
-
-/**
- * Frees a response after its last range, so that the next one reuses the memory. The ranges of a
- * response share its buffer, and arrive in their order there.
- */
-function freeIfLast({ buffer, byteOffset, length }: Uint8Array): void {
-  if (length > 0 && byteOffset + length === buffer.byteLength) (buffer as ArrayBuffer).transfer(0);
 }
 
 /** Counts and prints the messages, up to the limit of `--count`. */

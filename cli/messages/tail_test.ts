@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { Consumer } from "../../client/consumer/consumer.ts";
+import { decodePollResponse, encodePollResponse } from "../../wire/mod.ts";
+import { concatBytes } from "../../world/mod.ts";
 import { withCli } from "../../tests/helpers/cli_run.ts";
 
 Deno.test("tail filters and counts on the node, in all partitions", () =>
@@ -42,6 +45,23 @@ Deno.test("tail --group starts at the earliest message, and commits exactly what
     assert.equal((await cli("tail t --group g --no-follow")).out, "b\nc\nd\n");
     assert.equal((await cli("tail t --group g --no-follow")).code, 3);
     assert.equal((await cli("get t --all")).out, "b\nc\nd\n");
+  }));
+
+Deno.test("An export has all partitions, in whichever order a response lists them", () =>
+  withCli(async ({ cli, client }) => {
+    await client.createTopic("t", { partitions: 7 });
+    for (let at = 0; at < 7; at++) await client.produce(`t/${at}`, `${at}`);
+    // A node of a cluster lists its own partitions before those that it has to ask for.
+    const { poll } = Consumer.prototype;
+    using restore = new DisposableStack();
+    restore.defer(() => Consumer.prototype.poll = poll);
+    Consumer.prototype.poll = async function (...args) {
+      const response = await poll.apply(this, args);
+      response.partitions.reverse();
+      return decodePollResponse(concatBytes(encodePollResponse(response)));
+    };
+    assert.equal((await cli("tail t --no-follow --format %s")).out, "0123456");
+    assert.equal((await cli("tail t --count-only")).out, "7\n");
   }));
 
 Deno.test("An export with a gap exits with 1", () =>
