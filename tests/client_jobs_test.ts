@@ -141,3 +141,15 @@ test("A seek forward is refused if it could replay a forgotten cancel", async (c
   await queue.seek(88, { partition: 0 });
   assert.deepEqual(await jobsOf(client), []);
 });
+
+test("cancel() takes all jobs of a transaction's position", async (client) => {
+  const queue = client.queue("t", "q");
+  const { positions } = await client.transaction((transaction) => {
+    for (const _ of "abc") transaction.put("t", REMINDER);
+    return transaction;
+  });
+  await assert.rejects(queue.cancel(positions![0]!), /has 3 jobs: pass it in an array/);
+  const outcomes = await queue.cancel(positions!);
+  assert.deepEqual(outcomes.map(({ code }) => code), ["done", "done", "done"]);
+  assert.deepEqual(await jobsOf(client), []);
+});

@@ -47,6 +47,7 @@ import { redriveAll } from "./redrive_all.ts";
 import type { Bytes, MessagePosition } from "../common/message_types.ts";
 import { messageOfJson, ReceivedMessage } from "../common/received_message.ts";
 import type { Consumer } from "../consumer/consumer.ts";
+import type { TransactionPosition } from "../consumer/transaction.ts";
 import {
   decideByKey,
   decideJobs,
@@ -362,7 +363,8 @@ export class Queue implements AsyncIterable<Job> {
     const decision = { ...this.#name, action, clock };
     if ("length" in jobs) {
       const [topicId, otherId] = new Set(jobs.flatMap(({ topicId }) => topicId ?? []));
-      if (otherId === undefined) return await decideJobs(http, { ...decision, jobs, topicId });
+      const all = jobs.flatMap(jobsAt);
+      if (otherId === undefined) return await decideJobs(http, { ...decision, jobs: all, topicId });
       throw new InvalidRequestError(
         "The positions are from different topics, or from a deleted one.",
       );
@@ -372,6 +374,10 @@ export class Queue implements AsyncIterable<Job> {
       const { gaps, outcomes } = await decideByKey(http, { ...decision, key, partition });
       if (gaps.length === 0) return outcomes;
       throw new ClientError(`A job with this key may have been missed. ${gaps.join(" ")}`);
+    }
+    const { length } = jobsAt(jobs);
+    if (length > 1) {
+      throw new InvalidRequestError(`The position has ${length} jobs: pass it in an array.`);
     }
     const { offset, partition, topicId } = jobs;
     try {
@@ -509,6 +515,13 @@ export class Queue implements AsyncIterable<Job> {
     workers.add(worker);
     return worker;
   }
+}
+
+/** A position from a transaction, which names its topic, stands for `count` consecutive jobs. */
+function jobsAt(position: JobPosition & Partial<TransactionPosition>): MessagePosition[] {
+  const { count = 1, offset, partition, topic } = position;
+  const length = topic === undefined ? 1 : count;
+  return Array.from({ length }, (_, index) => ({ partition, offset: offset + index }));
 }
 
 function validateRange(
