@@ -153,3 +153,15 @@ test("cancel() takes all jobs of a transaction's position", async (client) => {
   assert.deepEqual(outcomes.map(({ code }) => code), ["done", "done", "done"]);
   assert.deepEqual(await jobsOf(client), []);
 });
+
+test("A seek forward keeps the cancels of a partition that it doesn't move", async (client) => {
+  const queue = client.queue("t", "q");
+  const timestampMs = Date.now() - 60_000;
+  await client.produce("t/0", { ...REMINDER, timestampMs: timestampMs - 1 });
+  const [, second] = await client.produceMany("t/1", [REMINDER, REMINDER]);
+  await queue.cancel(second!);
+  await queue.seek(new Date(timestampMs));
+  assert.deepEqual((await jobsOf(client)).map((job) => [job.partition, job.offset]), [[1, 0]]);
+  await queue.seek("earliest");
+  assert.equal((await jobsOf(client)).length, 3);
+});

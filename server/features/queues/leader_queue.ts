@@ -439,7 +439,8 @@ export class LeaderQueue {
    * Discards all pending messages and continues at `offset`. Returns that offset, clamped to the
    * partition's range. A previewed skip that the workers have overtaken replays nothing.
    */
-  async reset(offset: number, { from, replays = true }: ResetOptions = {}): Promise<number> {
+  async reset(offset: number, options: ResetOptions = {}): Promise<number> {
+    const { from, replays = true, skipsSome } = options;
     const { end, first } = this.#partition.readableRange(this.#settings);
     const next = Math.max(first, Math.min(offset, end));
     const { start } = this.#state;
@@ -449,7 +450,7 @@ export class LeaderQueue {
       return next;
     }
     const { forgottenEnd } = this.#state;
-    const position = { partition: this.#partition.name, first, forgottenEnd, start };
+    const position = { partition: this.#partition.name, first, forgottenEnd, skipsSome, start };
     this.#state.reset(next, { keepsCancels: mustKeepCancels(next, position) });
     this.#invalid.atMs = -Infinity;
     this.#wakeWorkers();

@@ -269,4 +269,9 @@ export interface ResetOptions {
   readonly from?: number | null | undefined;
   /** With `false`, messages at and after the new offset keep their state. Default: true. */
   readonly replays?: boolean | undefined;
+  /**
+   * Whether the seek goes beyond the log start offset in any partition. It is then no seek to
+   * `earliest`, even where it resolves to that offset. A node of 0.8.0 doesn't send this.
+   */
+  readonly skipsSome?: boolean | undefined;
 }

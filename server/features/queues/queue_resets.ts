@@ -17,6 +17,7 @@ import type { PartitionQueueReport, ResetOptions } from "./queue_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
 import {
   findSeekChange,
+  mustKeepCancels,
   reportsAt,
   requireReports,
   type SeekChange,
@@ -71,7 +72,7 @@ export async function sumOver<T>(
 /** See `QueueApi.seek`. `reset` moves one partition, and returns the effective offset. */
 export async function seekQueue(
   queue: QueueReport,
-  { isDryRun, partition, replays, to }: SeekOptions,
+  { isDryRun, partition, replays = true, to }: SeekOptions,
   { reset, routes, topic }: {
     routes: Routes;
     topic: string;
@@ -85,19 +86,22 @@ export async function seekQueue(
       ? reportsAt(queue, to).map(({ offset, report }) => ({ report, to: { offset } }))
       : requireReports(queue, partition).map((report) => ({ report, to }));
   validateSeekTarget(to, targets.length);
-  const changes = await mapConcurrently(
+  const found = await mapConcurrently(
     targets,
     (target) => findSeekChange(routes, { topic, replays, ...target }),
     PARTITION_LIMIT,
   );
+  const changes = found.map(({ change }) => change);
+  const skipsSome = found.some(({ change, position }) => change.to > position.first);
   // Each leader checks this again. Here, a refusal leaves all partitions unchanged.
-  for (const { from: position, partition, to: offset } of changes) {
+  for (const { change: { from, partition, to: offset }, position } of found) {
+    if (replays) mustKeepCancels(offset, { ...position, skipsSome });
     const what = "the queue's position";
-    requireNoMoreSkipped({ from: shown.get(partition), offset }, { position, what });
+    requireNoMoreSkipped({ from: shown.get(partition), offset }, { position: from, what });
   }
   if (isDryRun) return changes;
   return await changeAll(changes, async (change) => {
-    const options = { from: shown.get(change.partition) ?? null, replays: replays ?? true };
+    const options = { from: shown.get(change.partition) ?? null, replays, skipsSome };
     return { ...change, to: await reset(change.partition, change.to, options) };
   });
 }

@@ -14,7 +14,7 @@ import {
 } from "../../common/mod.ts";
 import { logStartOffsetOf, partitionName } from "../../metadata/mod.ts";
 import { routeOffsetAt, type Routes } from "../../controller/mod.ts";
-import type { PartitionQueueReport } from "./queue_messages.ts";
+import type { PartitionQueueReport, ResetOptions } from "./queue_messages.ts";
 import type { QueueReport } from "./queue_reports.ts";
 
 /**
@@ -72,18 +72,26 @@ export function validateSeekTarget(to: SeekTarget, partitionCount: number): void
   );
 }
 
+/** A queue in one partition before a seek. `start` is the queue's start offset. */
+interface SeekStart {
+  readonly partition: string;
+  /** The log start offset. */
+  readonly first: number;
+  readonly start: number;
+  readonly forgottenEnd: number;
+}
+
 /**
- * Returns whether a seek to `offset` is a seek forward, which keeps the cancels. `first` is the log
- * start offset, and `start` is the queue's.
+ * Returns whether a seek to `offset` is a seek forward, which keeps the cancels.
  *
  * @throws {RejectedError} if it is, but could replay a job whose cancel the queue has forgotten.
  */
 export function mustKeepCancels(
   offset: number,
-  position: { partition: string; first: number; start: number; forgottenEnd: number },
+  position: SeekStart & Pick<ResetOptions, "skipsSome">,
 ): boolean {
-  const { first, forgottenEnd, partition, start } = position;
-  if (offset < start || offset <= first) return false;
+  const { first, forgottenEnd, partition, skipsSome, start } = position;
+  if (offset < start || (offset <= first && !skipsSome)) return false;
   if (offset >= forgottenEnd) return true;
   throw new RejectedError(
     `a seek to offset ${offset} of ${partition} could deliver cancelled jobs, because the queue ` +
@@ -92,7 +100,7 @@ export function mustKeepCancels(
   );
 }
 
-/** Resolves the target for one partition. @throws {OffsetOutOfRangeError | RejectedError} */
+/** Resolves the target for one partition. @throws {OffsetOutOfRangeError} */
 export async function findSeekChange(
   routes: Routes,
   { replays = true, report, to, topic }: {
@@ -102,18 +110,18 @@ export async function findSeekChange(
     report: PartitionQueueReport;
     to: Exclude<SeekTarget, PartitionOffsets>;
   },
-): Promise<SeekChange> {
+): Promise<{ change: SeekChange; position: SeekStart }> {
   const { end, forgottenEnd = 0, partition, start: from } = report;
   const name = partitionName(topic, partition);
   const first = logStartOffsetOf(await routes.mustFindPartition(name));
   // One old pending message holds `from` back, so a seek to a later offset may replay too.
   const { completed = { count: end - from, end } } = report;
-  const changeTo = (offset: number): SeekChange => {
-    if (!replays) return { partition, from, to: offset, replayed: 0 };
-    // The leader checks this again. Here, a refusal leaves all partitions unchanged.
-    mustKeepCancels(offset, { partition: name, first, forgottenEnd, start: from });
+  const changeTo = (offset: number) => {
     const replayed = Math.min(completed.end - offset, Math.max(0, from - offset) + completed.count);
-    return { partition, from, to: offset, replayed: Math.max(0, replayed) };
+    return {
+      change: { partition, from, to: offset, replayed: replays ? Math.max(0, replayed) : 0 },
+      position: { partition: name, first, forgottenEnd, start: from },
+    };
   };
   if (typeof to === "string") return changeTo(to === "earliest" ? first : end);
   if ("timeMs" in to) {
