@@ -165,3 +165,12 @@ test("A seek forward keeps the cancels of a partition that it doesn't move", asy
   await queue.seek("earliest");
   assert.equal((await jobsOf(client)).length, 3);
 });
+
+test("cancel() finds a key outside the partitions that it hashes to", async (client) => {
+  await client.alterTopic("t", { partitions: 8 });
+  for (let partition = 0; partition < 8; partition++) {
+    await client.produce(`t/${partition}`, { ...REMINDER, key: `order ${partition}` });
+    const outcomes = await client.queue("t", "q").cancel({ key: `order ${partition}` });
+    assert.deepEqual(outcomes.map((each) => [each.partition, each.code]), [[partition, "done"]]);
+  }
+});

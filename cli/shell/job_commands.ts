@@ -218,9 +218,7 @@ function decisionCommand(
 
 /** Returns why the command has failed, or `null`. A job that is running needs no `run`. */
 function problemWith(outcomes: readonly JobOutcome[], action: "cancel" | "run"): string | null {
-  if (outcomes.length === 0) {
-    return "No job has this key. If its producer chose a partition, give it.";
-  }
+  if (outcomes.length === 0) return "No job has this key.";
   const pending = outcomes.filter(({ code }) => !NOT_PENDING.includes(code));
   const failed = pending.find(({ code }) =>
     code !== "done" && !(code === "running" && action === "run")

@@ -162,6 +162,9 @@ export async function decideJobs(
 /**
  * Cancels or runs each job with the key. A job that is no longer pending has an outcome too, so no
  * outcome means no job. If there are `gaps` ({@link gapsOf}), a job may have been missed.
+ *
+ * If the partitions that the key hashes to have no such job, it reads the others too. A producer
+ * may have chosen the partition, and a mirror doesn't know its source's earlier partition counts.
  */
 export async function decideByKey(
   http: Http,
@@ -171,13 +174,22 @@ export async function decideByKey(
   const jobs: Position[] = [];
   const gaps: string[] = [];
   let topicId: string | undefined;
+  const searched = new Set<number>();
+  const search = async (partition: number | undefined) => {
+    const query = { topic, queue, clock, key, partition, signal, state: ["all" as const] };
+    for await (const page of jobPages(http, query)) {
+      jobs.push(...page.jobs.map(positionOf));
+      gaps.push(...gapsOf(page));
+      topicId ??= page.topicId;
+      for (const index of page.partitions) searched.add(index);
+    }
+  };
   // List everything first. A job that runs now may produce its successor, with the same key.
-  for await (
-    const page of jobPages(http, { topic, queue, clock, key, partition, signal, state: ["all"] })
-  ) {
-    jobs.push(...page.jobs.map(positionOf));
-    gaps.push(...gapsOf(page));
-    topicId = page.topicId;
+  await search(partition);
+  if (partition === undefined && jobs.length === 0 && gaps.length === 0) {
+    const request = `GET ${apiPath(["topics", topic])}` as const;
+    const all = await http<{ partitions: unknown[] }>(request, undefined, optionsOf(decision));
+    for (const index of all.partitions.keys()) if (!searched.has(index)) await search(index);
   }
   return { outcomes: await decideJobs(http, { ...decision, jobs, topicId }), gaps };
 }
