@@ -142,6 +142,21 @@ test("A seek forward is refused if it could replay a forgotten cancel", async (c
   assert.deepEqual(await jobsOf(client), []);
 });
 
+test("A repeated transaction's positions name no job of a re-created topic", async (client) => {
+  const schedule = () =>
+    client.transaction((transaction) => {
+      transaction.put("t/0", REMINDER);
+      return transaction;
+    }, { idempotencyKey: "request 1" });
+  await schedule();
+  await client.deleteTopic("t");
+  await client.createTopic("t");
+  await client.produce("t/0", REMINDER);
+  const { positions } = await schedule();
+  await assert.rejects(client.queue("t", "q").cancel(positions![0]!), TopicRecreatedError);
+  assert.equal((await jobsOf(client)).length, 1);
+});
+
 test("cancel() takes all jobs of a transaction's position", async (client) => {
   const queue = client.queue("t", "q");
   const { positions } = await client.transaction((transaction) => {

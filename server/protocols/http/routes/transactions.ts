@@ -5,6 +5,7 @@
  */
 
 import { createHash } from "node:crypto";
+import { crc32 } from "node:zlib";
 import { z } from "@hono/zod-openapi";
 import { TooLargeError } from "../../../../storage/mod.ts";
 import { ChangedError, type Expecting } from "../../../common/mod.ts";
@@ -71,7 +72,8 @@ export type NewTransaction = z.input<typeof NewTransaction>;
 export const CommittedTransaction = z.object({
   appended: z.array(z.object({
     topic: z.string(),
-    topicId: z.string().optional(),
+    topicId: z.string().optional()
+      .describe("`deleted` in the response to a retry, if the topic has another id by now"),
     partition: count,
     firstOffset: count,
     count,
@@ -165,11 +167,12 @@ function mustFind(
 
 /**
  * The result that is stored with a commit. Each entry identifies its topic by the index of a
- * message in the request.
+ * message in the request. It has only the CRC-32 of the topic's id, so that 1,000 entries fit.
+ * Release 0.8.0 stores none.
  */
 type Result = [
   digest: string,
-  ...[message: number, partition: number, at: number, count: number][],
+  ...[message: number, partition: number, at: number, count: number, idChecksum?: number][],
 ];
 
 type TopicMessage = NewMessage & { topic: string };
@@ -190,6 +193,7 @@ async function commit(
       [name],
     ) => [parsePartitionName(name).topic, deps.broker.partitions.topicIdOf(name)]),
   );
+  const checksumOf = (message: number) => crc32(topicIds.get(messages[message]!.topic) ?? "");
   const result = await deps.broker.commitTransaction({
     key,
     batches: batches.map(([partition, { writer }]) => ({
@@ -207,16 +211,19 @@ async function commit(
       JSON.stringify([
         digest,
         ...batches.flatMap(([name, { count, first }], i) =>
-          count === 0 ? [] : [[first, parsePartitionName(name).index, offsets[i], count]]
+          count === 0
+            ? []
+            : [[first, parsePartitionName(name).index, offsets[i], count, checksumOf(first)]]
         ),
       ]),
   });
   const [committed, ...positions]: Result = JSON.parse(result);
   if (committed !== digest) throw new KeyReusedError();
   return {
-    appended: positions.map(([message, partition, firstOffset, count]) => {
+    appended: positions.map(([message, partition, firstOffset, count, idChecksum]) => {
       const { topic } = messages[message]!;
-      return { topic, topicId: topicIds.get(topic), partition, firstOffset, count };
+      const topicId = idChecksum === checksumOf(message) ? topicIds.get(topic) : "deleted";
+      return { topic, ...idChecksum !== undefined && { topicId }, partition, firstOffset, count };
     }),
   };
 }
