@@ -49,6 +49,30 @@ Deno.test("The intake recovers both of its files, whichever is older", async () 
   }
 });
 
+Deno.test("The intake overwrites no file whose entries the store hasn't written", async () => {
+  const { disk, drive, walrus } = await started();
+  disk.isStalled = true;
+  let count = 1;
+  for (let offset = 1; offset < 200; offset++) {
+    walrus.appendForTopic("t", textAt(offset)).then(() => count++);
+    await delay(0);
+  }
+  await using reopened = await openWalrusOn(drive);
+  assert.deepEqual(await drain(reopened, "t"), textsUpTo(count));
+  assert(count > 100 && count < 200, `only two files were filled: ${count}`);
+});
+
+Deno.test("The intake drops its newer file after a gap in the older one", async () => {
+  const { append, disk, drive } = await started();
+  disk.isStalled = true;
+  for (let count = 1; count < 100; count++) await append();
+  drive.kill();
+  drive.flipBit("intake-a", 5000, 0);
+  await using reopened = await openWalrusOn(drive);
+  assert.equal(reopened.topicEntryCount("t"), 5);
+  assert.deepEqual(await drain(reopened, "t"), textsUpTo(5));
+});
+
 Deno.test("The intake keeps the entries that a full disk blocks, and they can be consumed", async () => {
   const { append, drive, walrus } = await started();
   drive.capacityBytes = drive.usedBytes;

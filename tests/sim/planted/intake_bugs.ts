@@ -22,7 +22,7 @@ export const PLANTED_INTAKE_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: FORMAT,
     from: "if (firstOffset !== endOffset) return false;",
     to: "if (firstOffset < endOffset) return false;",
-  }),
+  }, EXAMPLES),
   staleIntakeReplayed: tested("recovery ignores the intake of another state", {
     file: FORMAT,
     from: "idOf(bytes) === id",
@@ -42,7 +42,7 @@ export const PLANTED_INTAKE_BUGS: Readonly<Record<string, PlantedBug>> = {
     file: INTAKE,
     from: 'await this.#handedOver;\n    if (this.#state.name !== "recycling") return;',
     to: 'if (this.#state.name !== "recycling") return;',
-  }),
+  }, EXAMPLES),
   blockedIntakeUnsynced: tested("sync() covers the entries of a blocked intake", {
     file: INTAKE,
     from: "await disk.sync(this.#files);",
