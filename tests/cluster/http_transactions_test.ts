@@ -78,9 +78,12 @@ Deno.test("HTTP and the TypeScript client write messages and commit offsets atom
       group: moving("billing", null, 1),
     };
     const key = { "idempotency-key": "first" };
+    const named = async (topic: string) => (
+      { topic, topicId: (await client.offsets(topic))[0]!.topicId }
+    );
     const appended = [
-      { topic: "invoices", partition: 1, firstOffset: 0, count: 2 },
-      { topic: "stock", partition: 0, firstOffset: 0, count: 1 },
+      { ...await named("invoices"), partition: 1, firstOffset: 0, count: 2 },
+      { ...await named("stock"), partition: 0, firstOffset: 0, count: 1 },
     ];
 
     await step("One request writes to two topics, and commits a group's offset", async () => {
