@@ -3,7 +3,7 @@ import { cpSync } from "node:fs";
 import { listBackups } from "../../server/features/backup/restore/mod.ts";
 import { findFreePorts, launchOptions } from "../../tools/local/mod.ts";
 import { DirectoryStore } from "../../world/real/directory_store.ts";
-import { inFolder } from "../helpers/world/mod.ts";
+import { inFolder, testThatNeeds } from "../helpers/world/mod.ts";
 import { makeCertificates } from "./certificates.ts";
 import { until, walrus } from "./mod.ts";
 
@@ -74,7 +74,8 @@ const LOGINS = {
 } as const;
 
 for (const [login, [flagsOf, expected]] of Object.entries(LOGINS)) {
-  Deno.test(`A cluster with the login "${login}" stays closed`, (t) =>
+  const test = login === "certificate" ? testThatNeeds("openssl") : Deno.test;
+  test(`A cluster with the login "${login}" stays closed`, (t) =>
     inFolder(async (folder) => {
       Deno.mkdirSync(`${folder}/bucket`);
       Deno.writeTextFileSync(`${folder}/password`, "a long password\n");
