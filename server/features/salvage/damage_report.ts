@@ -47,9 +47,9 @@ export interface Loss {
    */
   readonly hidden: { producerId: string; firstOffset: number; endOffset: number }[];
   /** The nodes whose replica has sectors that fail with read errors. */
-  readonly unreadableOn?: number[];
+  readonly unreadableOn?: number[] | undefined;
   /** Groups that may lose a commit. A name may be garbled or missing. */
-  readonly groups?: string[];
+  readonly groups?: string[] | undefined;
   /** What can follow from the acceptance, as sentences. */
   readonly effects: string[];
 }

@@ -45,18 +45,18 @@ export const Damage = z.object({
     ),
     hidden: z.array(z.object({ producerId: z.string(), ...offsets }))
       .describe("The first 50 transactions whose outcome is lost. They will count as aborted"),
-    unreadableOn: z.array(count).exactOptional().describe(
+    unreadableOn: z.array(count).optional().describe(
       "The nodes whose replica has sectors that fail with read errors",
     ),
-    groups: z.array(z.string()).exactOptional().describe(
+    groups: z.array(z.string()).optional().describe(
       "Up to 500 groups that may lose a commit. Others may be affected too",
     ),
-    dumpCommand: z.string().exactOptional().describe(
+    dumpCommand: z.string().optional().describe(
       "Set if `node` has kept the messages beyond a seal. Prints them while that node is stopped",
     ),
     effects: z.array(z.string()).describe("What can follow from the acceptance"),
   })).describe("At most 100 per node"),
-  hiddenCount: count.exactOptional()
+  hiddenCount: count.optional()
     .describe("Further segments, in topics that you may not describe. Absent if there are none"),
 }).openapi("Damage");
 export type Damage = z.infer<typeof Damage>;
