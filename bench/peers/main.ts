@@ -80,7 +80,8 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Row>>>> = {
     "three-nodes": everyday("12:full:2:1", {
       peers: KAFKAS,
       nodes: 3,
-      timing: { rounds: 3, seconds: 10, warmUpSeconds: 15 },
+      // Three copies use up a turn's disk space early, and a recorded turn must last ten seconds.
+      timing: { rounds: 3, seconds: 15, warmUpSeconds: 15 },
     }),
     "light-client": withLightClient(everyday("12:full:2:1", {
       peers: KAFKAS,
