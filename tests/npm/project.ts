@@ -74,7 +74,10 @@ export class Started implements AsyncDisposable {
    * fail.
    */
   async ended(): Promise<number | string> {
-    await until("the command and its children have exited", () => this.#status !== null);
+    await until("the command and its children have exited", () => {
+      assert(this.#status !== null, `its last output: ${this.output.slice(-2000)}`);
+      return true;
+    });
     return this.#status!;
   }
 

@@ -1,5 +1,5 @@
 // Runs many consumers at once, for readers_test.ts. The arguments are a node's address and the
-// cases as JSON. Each case has its own topic, client or log, and ends at the entry `LAST_ID`.
+// cases as JSON. Each case has its own topic, client or log, and ends after `ENTRY_COUNT` entries.
 // It prints a JSON line for each processed entry and each warning.
 
 import { writeSync } from "node:fs";
@@ -15,7 +15,11 @@ const [{ Walrus }, { WalrusClient }, { concatMap, from, mergeMap }, { default: p
   );
 
 const [address, cases] = [process.argv[2], JSON.parse(process.argv[3])];
-const LAST_ID = 25;
+/**
+ * A case counts entries, and doesn't wait for a certain one. On a slow host, a worker returns its
+ * prefetched jobs. They come again last, and may stay in a buffer that never fills.
+ */
+const ENTRY_COUNT = 25;
 const BATCH = { maxMessages: 4 };
 const BUFFER_LENGTH = 7;
 /** Longer than the interval of automatic commits, so that one of them sees the unfinished work. */
@@ -145,10 +149,12 @@ async function run(testCase) {
   const source = await open(testCase, !isNaive && way !== "one at a time" && way !== "each");
   if (isNaive) source.settle = () => {};
   const leaving = new AbortController();
+  let startedCount = 0;
   const work = async (item) => {
     const id = Number(item.text());
-    await sleep(id === LAST_ID && ending !== "trim" ? STALL_MS : id % 3 * 5);
-    if (id === LAST_ID && ending !== "trim") {
+    const isLast = startedCount++ === ENTRY_COUNT && ending !== "trim";
+    await sleep(isLast ? STALL_MS : id % 3 * 5);
+    if (isLast) {
       say({ name, isEnding: true });
       if (ending === "kill") await sleep(3_600_000);
       if (ending === "close" || way === "each") source.close();
