@@ -15,6 +15,7 @@ import { type Clock, retry } from "../../world/mod.ts";
 import {
   errorCodeOf,
   OutcomeUnknownError,
+  PARTITIONS_ADDED,
   TOO_MANY_PRODUCERS,
   UnavailableError,
   UnknownTopicError,
@@ -25,6 +26,7 @@ import {
   BatchWriter,
   type Message,
   RecordBatchError,
+  type SequenceHint,
   setSequenceHint,
 } from "../records/mod.ts";
 import { parsePartitionName, partitionName } from "../metadata/mod.ts";
@@ -48,6 +50,8 @@ const BATCHES_PER_TURN = 256;
  * the oldest request usually gets the next admission.
  */
 const SLOWED_KEY = { waitMsMax: 8000, pauseMsMin: 20, pauseDivisor: 8 } as const;
+/** Pause before a lookup asks a leader again that doesn't know of the added partitions yet. */
+const LOOKUP_PAUSE_MS = 20;
 
 /** A message breaks a rule of its topic or of queues. Nothing was stored. */
 export class InvalidMessageError extends Error {
@@ -134,6 +138,7 @@ export async function appendMessages(
   let stored = 0;
   const errors: unknown[] = [];
   const sent: Promise<unknown>[] = [];
+  const hint = { kind: "isOldest", partitionCount: routing.countMax } as const;
   for (const { indexes, ...batch } of await batchesOf(deps, request, routing)) {
     if (sent.length % BATCHES_PER_TURN === BATCHES_PER_TURN - 1) await clock.scheduler.rest();
     const onStored = (firstOffset: number) => {
@@ -142,13 +147,23 @@ export async function appendMessages(
       indexes.forEach((index, at) => positions[index] = { partition, offset: firstOffset + at });
     };
     sent.push(
-      appendBatch(deps, { appends, ...batch }).then(onStored, (error) => errors.push(error)),
+      appendBatch(deps, { appends, hint, ...batch }).then(onStored, (error) => errors.push(error)),
     );
   }
   await Promise.all(sent);
+  // Each repetition has a higher partition count. It finds the batches that are stored already.
+  if (errors.length > 0 && errors.every(isAfterGrowth)) {
+    return await appendMessages(deps, topic, { idempotencyKey, messages }).catch((error) => {
+      throw errorOf([error], { stored, all: messages.length });
+    });
+  }
   if (errors.length > 0) throw errorOf(errors, { stored, all: messages.length });
   if (copies.length > 0) await appendCopies(deps, { appends, copies, timestampMs });
   return positions;
+}
+
+function isAfterGrowth(error: unknown): boolean {
+  return (error as Error).message.includes(PARTITIONS_ADDED);
 }
 
 /** The input of {@link appendMessages}. */
@@ -197,6 +212,8 @@ interface Routing {
    * else 0.
    */
   readonly count: number;
+  /** A leader that knows more partitions refuses a new batch. 0 for no limit. */
+  readonly countMax: number;
 }
 
 /**
@@ -204,7 +221,8 @@ interface Routing {
  * same partitions as the first attempt, because only they can deduplicate it. If partitions were
  * added in between, hashing gives another result. So for each recent earlier partition count, this
  * function computes the routing, and asks those partitions whether they have stored the request. If
- * none has, it uses the current count.
+ * none has, it uses the current count. The leaders that were asked refuse a first attempt that is
+ * still on its way (`validatePartitionCount()`).
  */
 async function routingOf(
   deps: AppendDeps,
@@ -212,12 +230,12 @@ async function routingOf(
   routed: readonly RoutedMessage[],
 ): Promise<Routing> {
   const { idempotencyKey, topic } = request;
-  if (idempotencyKey === undefined || routed.every(({ isPinned }) => isPinned)) {
-    return { routed, count: 0 };
-  }
+  const unchanged = { routed, count: 0, countMax: 0 };
+  if (idempotencyKey === undefined || routed.every(({ isPinned }) => isPinned)) return unchanged;
   const keyBytes = new TextEncoder().encode(idempotencyKey);
   const routingFor = (count: number): Routing => ({
     count,
+    countMax: 0,
     routed: routed.map((message) =>
       message.isPinned ? message : {
         ...message,
@@ -225,27 +243,25 @@ async function routingOf(
       }
     ),
   });
-  const [current, ...earlier] = await deps.broker.partitions.recentCounts(topic);
-  for (const count of earlier) {
+  const counts = await deps.broker.partitions.recentCounts(topic);
+  if (counts === null) return unchanged;
+  const partitionCount = counts.isCompared ? counts.current : 0;
+  const hint = { kind: "isLookup", partitionCount } as const;
+  for (const count of counts.earlier) {
     const routing = routingFor(count);
     const appends = deps.broker.openAppends();
     const found = await Promise.all(
-      (await batchesOf(deps, request, routing)).map(async ({ partition, producer, writer }) => {
-        try {
-          const batch = encodeBatch(deps, writer, producer);
-          setSequenceHint(batch, "isLookup");
-          await appends.append(partition, batch);
-          return true;
-        } catch (error) {
+      (await batchesOf(deps, request, routing)).map((batch) =>
+        appendBatch(deps, { appends, hint, ...batch }).then(() => true, (error) => {
           // With fewer partitions, a batch may be too large. It was then never stored.
-          if (["outOfOrderSequence", "tooLarge"].includes(errorCodeOf(error))) return false;
+          if (error instanceof KeyReusedError || errorCodeOf(error) === "tooLarge") return false;
           throw error;
-        }
-      }),
+        })
+      ),
     );
     if (found.includes(true)) return routing;
   }
-  return current === undefined ? { routed, count: 0 } : routingFor(current);
+  return { ...routingFor(counts.current), countMax: partitionCount };
 }
 
 /** The messages of a request for one partition. */
@@ -352,8 +368,10 @@ function errorOf(
 /** Appends one batch, and returns the offset of its first message. */
 export async function appendBatch(
   deps: AppendDeps,
-  { appends, partition, producer, writer }: {
+  { appends, hint, partition, producer, writer }: {
     appends: OrderedAppends;
+    /** Needed with `producer`. An idempotency key has only one batch in a partition. */
+    hint?: SequenceHint;
     partition: string;
     producer?: BatchProducer | undefined;
     writer: BatchWriter;
@@ -366,15 +384,16 @@ export async function appendBatch(
   const delayMs = (error: unknown) => {
     if (errorCodeOf(error) === "outOfOrderSequence") throw new KeyReusedError();
     const { message } = error as Error;
-    if (!message.includes(TOO_MANY_PRODUCERS)) throw error;
     const leftMs = untilMs - clock.nowMs();
+    // The leader's metadata is about to catch up.
+    if (hint!.kind === "isLookup" && isAfterGrowth(error) && leftMs > 0) return LOOKUP_PAUSE_MS;
+    if (!message.includes(TOO_MANY_PRODUCERS)) throw error;
     if (leftMs > 0) return SLOWED_KEY.pauseMsMin + leftMs / SLOWED_KEY.pauseDivisor;
     const { topic } = parsePartitionName(partition);
     throw new UnavailableError(`topic ${topic}: ${message.replace(/^unavailable: /, "")}`);
   };
   return await retry(() => {
-    // An idempotency key has only this batch in the partition.
-    setSequenceHint(batch, "isOldest");
+    setSequenceHint(batch, hint!);
     return appends.append(partition, batch);
   }, { clock, delayMs });
 }

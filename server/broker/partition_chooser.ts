@@ -23,6 +23,18 @@ import { type CallTable, FREE, onTopic } from "../calls/mod.ts";
  */
 const RECENT_MS = 26 * 3_600_000;
 
+/** A leader of this release doesn't understand a sequence hint with a partition count. */
+const UNCOUNTING_RELEASE = /^0\.8\./;
+
+/** A topic's partition counts. */
+export interface RecentCounts {
+  readonly current: number;
+  /** Newest first. */
+  readonly earlier: readonly number[];
+  /** Whether all nodes can compare a batch's partition count with their own (`SequenceHint`). */
+  readonly isCompared: boolean;
+}
+
 /** Dependencies of {@link TopicPartitions}. */
 export interface PartitionChooserDeps {
   topicIds: Pick<TopicIds, "of">;
@@ -72,14 +84,14 @@ export interface PartitionChooser {
     options: { key: Uint8Array | null; connection: number; owner?: string },
   ): Promise<string>;
   /**
-   * Returns the topic's current partition count, followed by its recent earlier ones. A key's
-   * partition depends on the count, so a retried request uses them to find where its first attempt
-   * went. Returns none if `name` is not a topic. Refreshes metadata, because the first attempt may
-   * have reached a node that already knew a newer count.
+   * Returns the topic's current partition count and its recent earlier ones. A key's partition
+   * depends on the count, so a retried request uses them to find where its first attempt went.
+   * Returns `null` if `name` is not a topic. Refreshes metadata, because the first attempt may have
+   * reached a node that already knew a newer count.
    *
    * @throws {UnavailableError}
    */
-  recentCounts(name: string): Promise<number[]>;
+  recentCounts(name: string): Promise<RecentCounts | null>;
 }
 
 /**
@@ -148,14 +160,21 @@ export class TopicPartitions implements PartitionChooser {
     return partitions[partitionOfKey(key, partitions.length)]!.name;
   }
 
-  async recentCounts(name: string): Promise<number[]> {
-    if (!isTopic(name)) return [];
+  async recentCounts(name: string): Promise<RecentCounts | null> {
+    if (!isTopic(name)) return null;
     await this.#deps.refresh(`the partition count of ${name} may have changed`);
     const topic = this.#topic(name);
     const sinceMs = this.#deps.clock.wallMs() - RECENT_MS;
-    if (topic === undefined) return [];
+    if (topic === undefined) return null;
     const recent = topic.earlierCounts.filter(({ untilMs }) => untilMs > sinceMs);
-    return [topic.partitions.length, ...recent.map(({ partitions }) => partitions)];
+    const { nodes } = this.#deps.metadata.state;
+    return {
+      current: topic.partitions.length,
+      earlier: recent.map(({ partitions }) => partitions),
+      isCompared: !nodes.values().some(({ build }) =>
+        UNCOUNTING_RELEASE.test(build?.version ?? "")
+      ),
+    };
   }
 
   #topic(topic: string): TopicInfo | undefined {

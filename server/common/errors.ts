@@ -340,6 +340,9 @@ function rowOf(error: unknown): typeof ERRORS[number] {
 /** Is part of the error for a new producer that must wait. Other nodes match on it. */
 export const TOO_MANY_PRODUCERS = "has too many idempotency keys and producers";
 
+/** Is part of the error for a batch whose sender and leader know different partition counts. */
+export const PARTITIONS_ADDED = "partitions were added to the topic during the request";
+
 /** Ends each message that a lost quorum can cause. */
 export const LOST_QUORUM_ADVICE =
   "If a majority of the nodes is permanently lost, see docs/operating/runbooks/recovery.md#quorum-lost";

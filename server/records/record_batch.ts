@@ -202,6 +202,9 @@ export function keyTagOf(writerTag: number): number {
  * batch's sequence number. They travel in the batch's base offset field, which is unused until the
  * leader assigns it, as values that no client sends. A client that sends one anyway weakens only
  * its own guarantees.
+ *
+ * The batch of an idempotency key adds the topic's partition count, as its sender knows it, to the
+ * hint. See {@link sequenceHintOf}.
  */
 export const SEQUENCE_HINTS = {
   /**
@@ -213,17 +216,32 @@ export const SEQUENCE_HINTS = {
   isLookup: -(2 ** 41),
 } as const;
 
+/** A decoded hint. */
+export interface SequenceHint {
+  readonly kind: keyof typeof SEQUENCE_HINTS;
+  /** The partition count that the leader must compare with its own, or 0 for no comparison. */
+  readonly partitionCount: number;
+}
+
 /**
  * Writes a hint to the base offset field, which the checksum doesn't cover and the leader
  * overwrites.
  */
-export function setSequenceHint(batch: Uint8Array, hint: keyof typeof SEQUENCE_HINTS): void {
-  putInt64(batch, 0, SEQUENCE_HINTS[hint]);
+export function setSequenceHint(batch: Uint8Array, { kind, partitionCount }: SequenceHint): void {
+  putInt64(batch, 0, SEQUENCE_HINTS[kind] + partitionCount);
 }
 
-/** Whether the batch has this hint. */
-export function hasSequenceHint(batch: Uint8Array, hint: keyof typeof SEQUENCE_HINTS): boolean {
-  return getInt64(batch, 0) === SEQUENCE_HINTS[hint];
+/** Decodes a base offset. Its high word is the kind, and its low word the partition count. */
+export function sequenceHintOf(baseOffset: number): SequenceHint | null {
+  const partitionCount = wrapU32(baseOffset);
+  const high = baseOffset - partitionCount;
+  if (high === SEQUENCE_HINTS.isOldest) return { kind: "isOldest", partitionCount };
+  return high === SEQUENCE_HINTS.isLookup ? { kind: "isLookup", partitionCount } : null;
+}
+
+/** Returns the hint of a batch, if it has one. */
+export function sequenceHintIn(batch: Uint8Array): SequenceHint | null {
+  return sequenceHintOf(getInt64(batch, 0));
 }
 
 /**

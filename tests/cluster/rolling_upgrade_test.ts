@@ -53,10 +53,16 @@ testWithLastRelease(
         const options = { ...access, ...LONG_TIMEOUT };
         await using client = await WalrusClient.connect(running.cluster.addresses, options);
         await client.register("t");
+        await client.createTopic("grown", { partitions: 2 });
+        await client.http("PATCH /v1/topics/grown", { partitions: 3 });
         let count = 0;
         let isDone = false;
         const write = async () => {
-          for (; !isDone; count++) assert.equal((await client.produce("t", ["x"])).offset, count);
+          for (; !isDone; count++) {
+            assert.equal((await client.produce("t", ["x"])).offset, count);
+            const sendOnce = () => client.produce("grown", "x", { idempotencyKey: `${count}` });
+            assert.deepEqual(await sendOnce(), await sendOnce());
+          }
         };
         const roll = async () => {
           for (const node of running.nodes) {

@@ -13,9 +13,9 @@ import {
 } from "../../common/mod.ts";
 import {
   decodeBatchHeader,
-  hasSequenceHint,
   isTransactionalBatch,
   keyTagOf,
+  sequenceHintIn,
   setWriterTag,
 } from "../../records/mod.ts";
 import { logStartOffsetOf } from "../../metadata/mod.ts";
@@ -112,7 +112,7 @@ export class ConnectionAppends implements OrderedAppends {
   ): void {
     if (this.#writerTag !== null) {
       // Only the batch of an idempotency key arrives with this hint.
-      const isKey = hasSequenceHint(batch, "isOldest");
+      const isKey = sequenceHintIn(batch)?.kind === "isOldest";
       setWriterTag(batch, isKey ? keyTagOf(this.#writerTag) : this.#writerTag);
     }
     const info = this.#routes.partitionNow(partition);

@@ -20,6 +20,7 @@ import {
   isSequencedBatch,
   recordCountOf,
   SEQUENCE_MODULUS,
+  sequenceHintIn,
   setSequenceHint,
 } from "../../records/mod.ts";
 import type { Accumulator } from "./accumulator.ts";
@@ -210,7 +211,9 @@ export class PartitionQueue implements AppendListener {
     }
     const isResent = sequence > 0 &&
       this.#context.accumulator.rejected.take(this.#partition, batch);
-    if (isResent && !hasPredecessor) setSequenceHint(batch, "isOldest");
+    if (isResent && !hasPredecessor && sequenceHintIn(batch) === null) {
+      setSequenceHint(batch, { kind: "isOldest", partitionCount: 0 });
+    }
   }
 
   /** Called instead of {@link enqueue} if the batch of {@link onBatch} was rejected. */

@@ -117,7 +117,7 @@ export interface BatchAppenderDeps {
   /** Whether the topic currently uses `LogAppendTime`. Default: false. */
   hasAppendTime?: () => boolean;
   /** Returns the topic's current metadata, or `undefined` if it is deleted. */
-  topic: () => Pick<TopicInfo, "mirror" | "name"> | undefined;
+  topic: () => Pick<TopicInfo, "mirror" | "name" | "partitions"> | undefined;
   /** Default: {@link TABLE_EVERY_BYTES}. */
   tableEveryBytes?: number | undefined;
   /** Default: {@link ABORT_BATCH_SIZE}. */
@@ -415,7 +415,8 @@ export class BatchAppender {
     { begins, isSequenced }: { begins?: ProducerTransaction | undefined; isSequenced: boolean },
   ): void {
     const { writer } = this.#deps;
-    requireUnmirrored(this.#deps.topic());
+    const topic = this.#deps.topic();
+    requireUnmirrored(topic);
     assert(
       !isSequenced || this.#rollbacks === writer.rollbacks,
       "S1: the producer table has no batch that the log has rolled back",
@@ -423,7 +424,7 @@ export class BatchAppender {
     writer.requireCapacityFor(records.bytes.length);
     const rejection = isSequenced && this.#isTableDue ? this.#writeTable() : null;
     if (rejection !== null) return pass(rejection, caller);
-    const { results, accepted } = this.#validateAll(records);
+    const { results, accepted } = this.#validateAll(records, topic?.partitions.length);
     caller.results = results;
     const before = writer.log.endPosition;
     if (accepted.count === 0) this.#acknowledgeDuplicates(caller);
@@ -666,7 +667,10 @@ export class BatchAppender {
    * Validates each batch, and returns those to append. They are a view of `records` unless a batch
    * is skipped.
    */
-  #validateAll(records: RecordBatch): { results: readonly BatchResult[]; accepted: RecordBatch } {
+  #validateAll(
+    records: RecordBatch,
+    partitionCount: number | undefined,
+  ): { results: readonly BatchResult[]; accepted: RecordBatch } {
     const { baseOffset, clock, crc32c, hasAppendTime, number: leaderEpoch, writer } = this.#deps;
     const nowMs = clock.nowMs();
     const appendMs = hasAppendTime?.() ? Math.round(clock.wallMs()) : -1;
@@ -685,7 +689,8 @@ export class BatchAppender {
         setLogAppendTime(bytes, { at: reader.start, end: reader.end, appendMs }, crc32c);
         reader.largestTimestampMs = appendMs;
       }
-      const result = this.#validateBatch(reader, { offset, nowMs, tryAdmit: this.#tryAdmit });
+      const arrival = { offset, nowMs, partitionCount, tryAdmit: this.#tryAdmit };
+      const result = this.#validateBatch(reader, arrival);
       if (appendMs < 0 || typeof result !== "number") results = withItem(results, result);
       else if (result === offset) results = withItem(results, { offset, appendMs });
       else results = withItem(results, this.#duplicateResult(reader, result));

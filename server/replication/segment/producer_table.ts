@@ -42,6 +42,7 @@ import {
   ConcurrentTransactionsError,
   InvalidTransactionStateError,
   OutOfOrderSequenceError,
+  PARTITIONS_ADDED,
   type ProducerDescription,
   ProducerFencedError,
   TOO_MANY_PRODUCERS,
@@ -49,7 +50,13 @@ import {
   UnavailableError,
 } from "../../common/mod.ts";
 import { ProducerPace } from "./producer_pace.ts";
-import { keyTagOf, SEQUENCE_HINTS, SEQUENCE_MODULUS, SERVER_EPOCH } from "../../records/mod.ts";
+import {
+  keyTagOf,
+  SEQUENCE_MODULUS,
+  type SequenceHint,
+  sequenceHintOf,
+  SERVER_EPOCH,
+} from "../../records/mod.ts";
 import { UNKNOWN_PREDECESSOR_ADVICE } from "../../../wire/batch_header.ts";
 import { fairCap } from "../../quotas/mod.ts";
 
@@ -210,6 +217,8 @@ export interface Arrival {
   /** The offset at which it would be appended. */
   readonly offset: number;
   readonly nowMs: number;
+  /** The topic's partition count in the leader's metadata. Default: it isn't compared. */
+  readonly partitionCount?: number | undefined;
   /** Asks the node's memory limit to admit a new producer with this tag. Default: it does. */
   readonly tryAdmit?: (tag: number) => boolean;
 }
@@ -273,7 +282,7 @@ export class ProducerTable {
       producer.lastSeenMs = nowMs;
       if (original !== null) return original.offset;
     }
-    validateSequence(producer, batch);
+    validateSequence(producer, batch, arrival);
     if (producer === undefined && batch.producerEpoch !== SERVER_EPOCH) {
       this.#admit(batch, arrival);
     }
@@ -699,9 +708,32 @@ function validateEpoch(producer: Producer, { producerEpoch }: SequencedBatch): v
   );
 }
 
-function validateSequence(producer: Producer | undefined, batch: SequencedBatch): void {
-  const { baseSequence: sequence, producerEpoch: epoch, producerId: id } = batch;
-  if (batch.baseOffset === SEQUENCE_HINTS.isLookup) {
+/**
+ * ⛔ A lookup that finds nothing must be final, or two attempts with one idempotency key are stored
+ * in different partitions. Without this check:
+ *
+ * 1. Node A routes the first attempt to partition 1 of 3. The topic grows to 4.
+ * 2. Node B looks for the attempt in partition 1, finds nothing, and stores it in partition 3.
+ * 3. A's batch arrives, and is stored in partition 1.
+ *
+ * So the leader answers in step 2 only if it knows the count 4, and then refuses the count 3.
+ */
+function validatePartitionCount(hint: SequenceHint, { partitionCount: own }: Arrival): void {
+  const { kind, partitionCount: sent } = hint;
+  if (sent === 0 || own === undefined) return;
+  const isOutdated = kind === "isLookup" ? own < sent : sent < own;
+  if (isOutdated) throw new UnavailableError(`${PARTITIONS_ADDED}: retry`);
+}
+
+function validateSequence(
+  producer: Producer | undefined,
+  batch: SequencedBatch,
+  arrival: Arrival,
+): void {
+  const { baseOffset = 0, baseSequence: sequence, producerEpoch: epoch, producerId: id } = batch;
+  const hint = sequenceHintOf(baseOffset);
+  if (hint !== null) validatePartitionCount(hint, arrival);
+  if (hint?.kind === "isLookup") {
     throw new OutOfOrderSequenceError(
       `producer ${id} has no batch with sequence number ${sequence}`,
     );
@@ -724,7 +756,7 @@ function validateSequence(producer: Producer | undefined, batch: SequencedBatch)
   }
   // ⛔ Either the earlier batches are forgotten, or one of them is missing. Only the producer's
   // retry tells which.
-  if (batch.baseOffset === SEQUENCE_HINTS.isOldest) return;
+  if (hint?.kind === "isOldest") return;
   throw new UnavailableError(
     `the batch before sequence number ${sequence} of producer ${id} is unknown: ` +
       UNKNOWN_PREDECESSOR_ADVICE,

@@ -13,7 +13,7 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a batch is never stored while an earlier one of its producer is missing",
     edits: [{
       file: "server/replication/segment/producer_table.ts",
-      from: "if (batch.baseOffset === SEQUENCE_HINTS.isOldest) return;",
+      from: 'if (hint?.kind === "isOldest") return;',
       to: "if (sequence > 0) return;",
     }],
     scenario: "repetitions",
@@ -23,11 +23,31 @@ export const PLANTED_APPEND_BUGS: Readonly<Record<string, PlantedBug>> = {
     rule: "a resent batch that follows its predecessor is not the producer's oldest",
     edits: [{
       file: "server/controller/append/partition_queue.ts",
-      from: "if (isResent && !hasPredecessor)",
-      to: "if (isResent)",
+      from: "if (isResent && !hasPredecessor &&",
+      to: "if (isResent &&",
     }],
     scenario: null,
     test: { file: "tests/sim/replication/first_batches_test.ts", filter: "lost again" },
+  },
+  keyStoredAfterLookup: {
+    rule: "a lookup of an idempotency key that finds nothing is final",
+    edits: [{
+      file: "server/replication/segment/producer_table.ts",
+      from: "own < sent : sent < own",
+      to: "own < sent : false",
+    }],
+    scenario: null,
+    test: { file: "tests/sim/replication/append_checks_test.ts", filter: "Racing requests" },
+  },
+  lookupBeforeGrowth: {
+    rule: "a lookup of an idempotency key that finds nothing is final",
+    edits: [{
+      file: "server/replication/segment/producer_table.ts",
+      from: "own < sent : sent < own",
+      to: "false : sent < own",
+    }],
+    scenario: null,
+    test: { file: "tests/sim/replication/append_checks_test.ts", filter: "Racing requests" },
   },
   checkedOnlyOnArrival: {
     rule: "a batch is checked against the topic in which it is stored",

@@ -25,7 +25,7 @@ export const PLANTED_MIRROR_BUGS: Readonly<Record<string, PlantedBug>> = {
   mirrorTakesWrites: foundBy(HISTORIES, {
     rule: "MR1: a mirrored topic takes no other write",
     file: APPENDER,
-    from: "requireUnmirrored(this.#deps.topic());",
+    from: "requireUnmirrored(topic);",
     to: "",
   }),
   mirrorClosesGaps: foundBy(HISTORIES, {

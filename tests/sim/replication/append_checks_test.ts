@@ -7,6 +7,7 @@ import {
   setMaxTimestamp,
 } from "../../../server/records/mod.ts";
 import { crc32cByTables } from "../../../storage/mod.ts";
+import { sleep } from "../../../world/mod.ts";
 import { keyedBatch, producedBatch } from "../../helpers/records/mod.ts";
 import { SimClient } from "../clients/client.ts";
 import { type DirectedCluster, startedCluster } from "../directed_cluster.ts";
@@ -27,6 +28,14 @@ function createTopic(cluster: DirectedCluster, settings: Record<string, string>,
 async function behindNode3({ network }: DirectedCluster, change: () => Promise<unknown>) {
   for (const from of ["n1", "n2"]) network.stall(from, "n3", 300);
   await change();
+}
+
+async function storedCountOf(cluster: DirectedCluster): Promise<number> {
+  let stored = 0;
+  for (const name of await cluster.administer((broker) => broker.partitions.allOf("t"))) {
+    stored += (await cluster.administer((broker) => broker.listOffsets(name))).highWatermark;
+  }
+  return stored;
 }
 
 function connectKafka(cluster: DirectedCluster, host: string): Promise<SimKafkaClient> {
@@ -141,13 +150,45 @@ Deno.test("A retry with an Idempotency-Key finds its first attempt after partiti
       assert.deepEqual(await send(number, "n2"), response);
     }
   }
-  let stored = 0;
-  for (const name of await cluster.administer((broker) => broker.partitions.allOf("t"))) {
-    stored += (await cluster.administer((broker) => broker.listOffsets(name))).highWatermark;
-  }
-  assert.equal(stored, 14 + 13 * 4);
+  assert.equal(await storedCountOf(cluster), 14 + 13 * 4);
   cluster.finish();
 });
+
+for (const keys of [["a"], ["a", "b", "c", "d"]]) {
+  Deno.test(`Racing requests with an Idempotency-Key store ${keys} once while partitions are added`, async () => {
+    const cluster = await startedCluster("racing keys", ROOMY);
+    const { clock, network } = cluster;
+    await createTopic(cluster, {}, 3);
+    const send = async (number: number, host: string) => {
+      const { json, status } = await sendHttp(cluster, {
+        line: "POST /v1/topics/t/messages",
+        headers: { "idempotency-key": `request ${number}` },
+        body: keys.map((key) => ({ key: key + number, value: "v" })),
+      }, host);
+      assert.equal(status, 200, JSON.stringify(json));
+      return json;
+    };
+    const race = async (number: number) => {
+      await sleep(clock, number % 40);
+      const hosts = [`n${number % 3 + 1}`, `n${(number + 1) % 3 + 1}`];
+      const [first, second] = await Promise.all(hosts.map(async (host, at) => {
+        await sleep(clock, at * (number % 7) * 15);
+        return await send(number, host);
+      }));
+      assert.deepEqual(second, first);
+    };
+    let count = 0;
+    for (const [from, to] of ["12", "13", "21", "23", "31", "32"]) {
+      const races = Promise.all(Array.from({ length: 40 }, () => race(count++)));
+      network.stall(`n${from}`, `n${to}`, 200);
+      await clock.settle(sleep(clock, 30));
+      await cluster.administer((broker) => broker.addPartitions("t", 3 + count / 40));
+      await clock.settle(races);
+    }
+    assert.equal(await storedCountOf(cluster), count * keys.length);
+    cluster.finish();
+  });
+}
 
 Deno.test("A request with an Idempotency-Key is stored although its batch for fewer partitions is too large", async () => {
   const cluster = await startedCluster("large lookup", ROOMY);

@@ -63,8 +63,7 @@ const AppendHeaders = z.object({
   "idempotency-key": z.string().min(1).max(255).optional().describe(
     "A unique string, such as a UUID. A retry of the same request with the same key stores no duplicates. " +
       "The cluster retains the key for up to a day, and under load for at least five minutes. " +
-      "If it has no memory for a new key, it responds with 503. " +
-      "If partitions are added while the first attempt is still running, retry only after it has ended",
+      "If it has no memory for a new key, it responds with 503",
   ),
 });
 
