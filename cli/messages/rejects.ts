@@ -31,6 +31,8 @@ export class Rejects implements Disposable {
   readonly path: string;
   readonly run: string = crypto.randomUUID().slice(0, 8);
   readonly #file: Deno.FsFile;
+  /** Stdout or stderr, if it is redirected to the file. Its own offset would overwrite entries. */
+  readonly #stream: typeof Deno.stdout | undefined;
   #entries: { readonly line: number; readonly text: string }[] = [];
 
   /** @param others The input and the progress file. @throws {UsageError | FailureError} */
@@ -46,6 +48,9 @@ export class Rejects implements Disposable {
     } catch (cause) {
       throw new FailureError(`Can't write ${path}: ${systemReason(cause)}.`, { cause });
     }
+    this.#stream = [Deno.stdout, Deno.stderr].find((_, at) =>
+      isSameFile(path, `/dev/fd/${at + 1}`)
+    );
   }
 
   get hasEntries(): boolean {
@@ -72,7 +77,8 @@ export class Rejects implements Disposable {
     }
     const { size } = this.#file.statSync();
     try {
-      writeAll(this.#file, Buffer.concat(entries.map(({ text }) => Buffer.from(text))));
+      const bytes = Buffer.concat(entries.map(({ text }) => Buffer.from(text)));
+      writeAll(this.#stream ?? this.#file, bytes);
       if (isFile) this.#file.syncDataSync();
     } catch (error) {
       if (isFile) this.#file.truncateSync(size);

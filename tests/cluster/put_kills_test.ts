@@ -164,3 +164,20 @@ Deno.test("tail --group doesn't commit what is still in the pipe", () =>
     assert.deepEqual(pipe("--no-follow", "{ sleep 1; wc -l; }"), [0, "499"]);
     assert.deepEqual(pipe("--no-follow", "wc -l"), [3, "0"]);
   }, { nodes: 1 }));
+
+Deno.test("The summary doesn't overwrite the rejects that are redirected with it", () =>
+  inFolder((folder) =>
+    withCluster({}, async ({ cluster: { addresses } }) => {
+      await using client = await WalrusClient.connect(addresses, LONG_TIMEOUT);
+      await client.createTopic("t");
+      const { args, program } = launchOptions(undefined);
+      const env = { ...Deno.env.toObject(), XDG_STATE_HOME: folder };
+      for (const redirect of ["/dev/stdout > out", "/dev/stderr 2> out", "out > out 2>&1"]) {
+        const script = `"$@" cli --addr ${addresses} put t --json - --rejects ${redirect}`;
+        const input = 'no JSON\n{"text":"a"}\n';
+        spawnSync("bash", ["-c", script, "-", program, ...args], { cwd: folder, env, input });
+        const text = fs.readFileSync(`${folder}/out`, "utf8");
+        assert.match(text, /^\{"run":"\w+","line":1,.*"text":"no JSON"\}$/m, redirect);
+      }
+    }, { nodes: 1 })
+  ));
