@@ -122,6 +122,8 @@ test("cancel() by key finds its job while transactions keep opening", async (cli
       const outcomes = await client.queue("t", "q").cancel({ key, partition });
       assert.deepEqual(outcomes.map(({ code }) => code), ["done"]);
     }
+    const counts = () => client.queue("t", "q").counts();
+    await until("counts() has the hidden jobs", async () => (await counts()).behindTransaction > 0);
   } finally {
     isDone = true;
     await Promise.all(writers);

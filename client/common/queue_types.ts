@@ -53,6 +53,8 @@ export interface QueueCounts {
   readonly availableMax: number;
   readonly acquired: number;
   readonly delayed: number;
+  /** Upper bound of the jobs that an open transaction hides. The other counts exclude them. */
+  readonly behindTransaction: number;
   /** Dead letters that have not been redriven or discarded. */
   readonly deadLetters: number;
 }

@@ -264,14 +264,23 @@ export class Queue implements AsyncIterable<Job> {
    */
   async counts(): Promise<QueueCounts> {
     QUEUE.counts.validate(arguments);
-    const { acquired, available, availableMax, availableMin, deadLetters, delayed, ...rest } =
-      await this.#deps.http<QueueCounts & { unavailablePartitions: number }>(
-        `GET ${this.#requests.path()}`,
-      );
-    if (rest.unavailablePartitions > 0) {
+    const all = await this.#deps.http<QueueCounts & { unavailablePartitions: number }>(
+      `GET ${this.#requests.path()}`,
+    );
+    if (all.unavailablePartitions > 0) {
       throw new UnavailableError("The jobs of an unavailable partition can't be counted: retry.");
     }
-    return { available, availableMin, availableMax, acquired, delayed, deadLetters };
+    const { acquired, available, availableMax, availableMin, delayed } = all;
+    const { behindTransaction, deadLetters } = all;
+    return {
+      available,
+      availableMin,
+      availableMax,
+      acquired,
+      delayed,
+      behindTransaction,
+      deadLetters,
+    };
   }
 
   /**
