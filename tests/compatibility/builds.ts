@@ -85,7 +85,7 @@ function exportCommit(): string {
 export function writeLastReleaseAt(format: number): string {
   const to = `${BUILDS}/last_at_${format}`;
   const edit = {
-    file: "server/node.ts",
+    file: "server/node/node.ts",
     from: "formatMax: METADATA_FORMAT",
     to: `formatMax: ${format}`,
   };

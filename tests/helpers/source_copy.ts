@@ -48,7 +48,10 @@ export interface CopyOptions {
  * @throws {Error} if an edit no longer applies.
  */
 export function copySource(root: string, { edits = [], paths, to }: CopyOptions): void {
-  for (const file of paths.flatMap((path) => filesIn(root, path))) {
+  const files = paths.flatMap((path) => filesIn(root, path));
+  const stale = edits.find(({ file }) => !files.includes(file));
+  if (stale !== undefined) throw new Error(`${stale.file}, which an edit changes, is not copied`);
+  for (const file of files) {
     const source = readFileSync(`${root}/${file}`);
     const target = `${to}/${file}`;
     const bytes = edits.filter((edit) => edit.file === file).reduce<Buffer>(applyEdit, source);
