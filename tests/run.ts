@@ -39,6 +39,8 @@ import { TestRun } from "./runner/test_run.ts";
  */
 const GATE_MINUTES_MAX = 80;
 const EXIT_NOT_RUN = 3;
+const USAGE: string = `usage: tests/run.ts ${Object.keys(SUITES).join("|")} [--results FILE]
+       tests/run.ts nightly [PART...] [--list] [--results FILE]`;
 
 const unsupported = whyUnsupportedDeno(Deno.version.deno) ?? whyUnsupportedSystem(Deno.build.os);
 if (unsupported !== null) {
@@ -49,6 +51,7 @@ if (unsupported !== null) {
 const { positionals: [suite = "", ...parts], values } = parseArgs({
   allowPositionals: true,
   options: {
+    help: { type: "boolean" },
     list: { type: "boolean" },
     results: { type: "string" },
   },
@@ -59,7 +62,9 @@ const stop: Readonly<AbortController> = new AbortController();
 Deno.addSignalListener("SIGINT", () => stop.abort("SIGINT"));
 Deno.addSignalListener("SIGTERM", () => stop.abort("SIGTERM"));
 
-if (suite === "nightly") {
+if (values.help) {
+  console.log(USAGE);
+} else if (suite === "nightly") {
   const unknown = parts.find((part) => !Object.hasOwn(PARTS, part));
   if (values.list || unknown !== undefined) listParts(unknown);
   await runNightly(parts.length > 0 ? parts : Object.keys(PARTS));
@@ -71,7 +76,7 @@ if (suite === "nightly") {
 } else if (Object.hasOwn(SUITES, suite)) {
   await finish(await run(suite, SUITES[suite as keyof typeof SUITES]()));
 } else {
-  console.error(`usage: tests/run.ts ${Object.keys(SUITES).join("|")}|nightly [--results FILE]`);
+  console.error(USAGE);
   Deno.exit(2);
 }
 
