@@ -161,6 +161,11 @@ export class QueueState {
   #pending = 0;
   #acquired = 0;
   #prefersNew = false;
+  /**
+   * The runs from this offset on may have new messages that {@link pass} has added. It is
+   * `Infinity` if there are none. It isn't stored, so it starts at 0.
+   */
+  #passedFrom = 0;
   #isDeferred = false;
   readonly #ended: EndedLeases;
 
@@ -256,13 +261,25 @@ export class QueueState {
     const { next, runs } = this.stored;
     const hasNew = next < end && this.capacity > 0;
     this.#prefersNew = !this.#prefersNew && !this.#isDeferred;
-    let index = hasNew && this.#prefersNew ? -1 : runs.findIndex((run) => isDue(run, at));
+    let index = hasNew && this.#prefersNew
+      ? this.#indexOfPassed()
+      : runs.findIndex((run) => isDue(run, at));
     if (index < 0) return hasNew ? { first: next, end } : null;
     const due = { first: runs[index]!.first, end: runs[index]!.end };
     while (++index < runs.length && runs[index]!.first <= due.end + READ_GAP_OFFSETS_MAX) {
       if (isDue(runs[index]!, at)) due.end = runs[index]!.end;
     }
     return due;
+  }
+
+  /** Finds the first run of new messages, or returns -1. Later messages must not overtake it. */
+  #indexOfPassed(): number {
+    if (this.#passedFrom === Infinity) return -1;
+    const index = this.stored.runs.findIndex((run) =>
+      run.end > this.#passedFrom && run.attempts === 0 && run.dateMs === 0 && isWaiting(run)
+    );
+    if (index < 0) this.#passedFrom = Infinity;
+    return index;
   }
 
   /**
@@ -582,6 +599,7 @@ export class QueueState {
     const count = read.messages.reduce((sum, { end, first }) => sum + end - first, 0);
     if (read.first !== stored.next || count > this.capacity) return;
     for (const found of this.withDecisions(read.messages)) this.admit({ ...NO_RUN, ...found });
+    if (count > 0) this.#passedFrom = Math.min(this.#passedFrom, read.first);
     stored.next = read.end;
   }
 

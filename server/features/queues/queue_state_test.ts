@@ -280,3 +280,24 @@ Deno.test("QueueState confirms no accept of a cancelled message, even if it has 
     assert.ok(!next.isValid({ first, end: first + 1, holder: "a", action: "accept" }, policy));
   }
 });
+
+Deno.test("QueueState.nextToRead() lets no new message overtake one that a scan has passed", () => {
+  const at = momentAt(0);
+  const foundIn = (span) =>
+    offsetsIn(span).map((first) => ({ first, end: first + 1, dateMs: first === 4 ? 2e12 : 0 }));
+  const state = QueueState.at(0);
+  const takeOne = () => {
+    const span = state.nextToRead(END, at, POLICY)!;
+    const wanted = { count: 1, lease: leaseOf("a", 1000) };
+    return state.take({ ...span, messages: foundIn(span) }, wanted, { at, policy: POLICY })[0]
+      .first;
+  };
+  for (const [first, end, expected] of [[0, 5, [0, 1, 2, 3, 5, 6]], [7, 10, [7, 8, 9, 10]]]) {
+    state.pass({ first, end, messages: foundIn({ first, end }) });
+    assert.deepEqual(expected.map(takeOne), expected);
+  }
+  // Redriven messages look the same, but take turns with the new ones.
+  state.reset(20, { keepsCancels: false });
+  for (const offset of [0, 1]) state.restore(offset);
+  assert.deepEqual([1, 2, 3, 4].map(takeOne), [20, 0, 21, 1]);
+});

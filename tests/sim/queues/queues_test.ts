@@ -393,7 +393,7 @@ Deno.test("An operator can list, release and dead-letter the oldest pending mess
   await wait(3000);
   const { deadLetters, workers } = await report();
   assert.deepEqual([deadLetters, workers], [1, [{ worker: "Ada", acquired: 1 }]]);
-  assert.deepEqual(await take("b"), [4, 0, 2], "the listing has left job 4 unread");
+  assert.deepEqual(await take("b"), [2, 0, 4], "the listing has left job 4 unread");
   finish();
 });
 
