@@ -4,6 +4,7 @@
  * @module
  */
 
+import { LogClosedError } from "../../../storage/mod.ts";
 import { assert, sleep } from "../../../world/mod.ts";
 import { type BackgroundJob, segmentSubject } from "../../common/mod.ts";
 import { foldedRangeOf } from "../../metadata/mod.ts";
@@ -126,6 +127,7 @@ export class ReplicaCleaner {
       // log whose deletion failed as deleted, and persists that once it has free space. Logs that
       // the loop didn't reach, or that reappear after a crash, are deleted at the next startup or
       // when retention next trims the partition.
+      if (error instanceof LogClosedError) return; // The node has stopped.
       logger.log("warn", "failed to delete obsolete segments; will retry", {
         partition,
         reason: (error as Error).message,

@@ -463,3 +463,12 @@ Deno.test("Replicas.partitionChanged() deletes the replica of a segment that was
   await assert.rejects(replicas.fence(target), /: segment .+ was deleted/);
   assert.equal(store.get(segmentLogName("t", 1)), undefined, "nothing brings it back");
 });
+
+Deno.test("ReplicaCleaner.deleteObsolete() logs no warning after the node has stopped", async () => {
+  const holder = await TestFollower.start();
+  await holder.append(0, "a");
+  holder.state.apply({ kind: "deleteTopic", topic: "t", topicEpoch: 1 }, []);
+  await holder.store.close();
+  await holder.replicas.cleaner.deleteObsolete([segmentLogName("t", 1)], "t");
+  assert.deepEqual(holder.logged, []);
+});

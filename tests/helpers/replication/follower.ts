@@ -39,6 +39,7 @@ export class TestFollower {
   readonly state = new MetadataState();
   readonly jobs = silentJobs(this.clock);
   store!: LogStore;
+  readonly logged: string[] = [];
   fences!: Fences;
   replicas!: Replicas;
   /** Stub for a peer's response when this node copies records, starting at `position`. */
@@ -90,7 +91,7 @@ export class TestFollower {
       onFenced: () => {},
       diskSpace: { rejectedLocally: async () => {} },
       clock,
-      logger: silentLogger,
+      logger: { ...silentLogger, log: (_, message) => void this.logged.push(message) },
     });
     if (isReady) this.replicas.start();
   }
