@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { decodeQueues, encodeQueues } from "./queue_record.ts";
 import { type Acknowledgement, CANCELS_MAX, QueueState, WAITING_MAX } from "./queue_state.ts";
-import type { CurrentTime, Lease, QueuePolicy } from "./queue_types.ts";
+import type { CurrentTime, Lease, QueuePolicy, Span } from "./queue_types.ts";
 
 const POLICY: QueuePolicy = {
   maxAttempts: 3,
@@ -283,16 +283,18 @@ Deno.test("QueueState confirms no accept of a cancelled message, even if it has 
 
 Deno.test("QueueState.nextToRead() lets no new message overtake one that a scan has passed", () => {
   const at = momentAt(0);
-  const foundIn = (span) =>
+  const foundIn = (span: Span) =>
     offsetsIn(span).map((first) => ({ first, end: first + 1, dateMs: first === 4 ? 2e12 : 0 }));
   const state = QueueState.at(0);
   const takeOne = () => {
     const span = state.nextToRead(END, at, POLICY)!;
     const wanted = { count: 1, lease: leaseOf("a", 1000) };
-    return state.take({ ...span, messages: foundIn(span) }, wanted, { at, policy: POLICY })[0]
-      .first;
+    const read = { ...span, messages: foundIn(span) };
+    return state.take(read, wanted, { at, policy: POLICY })[0]!.first;
   };
-  for (const [first, end, expected] of [[0, 5, [0, 1, 2, 3, 5, 6]], [7, 10, [7, 8, 9, 10]]]) {
+  for (
+    const [first, end, expected] of [[0, 5, [0, 1, 2, 3, 5, 6]], [7, 10, [7, 8, 9, 10]]] as const
+  ) {
     state.pass({ first, end, messages: foundIn({ first, end }) });
     assert.deepEqual(expected.map(takeOne), expected);
   }

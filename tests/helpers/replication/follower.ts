@@ -91,7 +91,7 @@ export class TestFollower {
       onFenced: () => {},
       diskSpace: { rejectedLocally: async () => {} },
       clock,
-      logger: { ...silentLogger, log: (_, message) => void this.logged.push(message) },
+      logger: { ...silentLogger, log: (_, message) => this.logged.push(message) },
     });
     if (isReady) this.replicas.start();
   }
