@@ -6,7 +6,8 @@
 
 import { processMetrics } from "../../cli/serve/process_metrics.ts";
 import type { LimitReport, MetricDescription } from "../../server/metrics/mod.ts";
-import { DirectoryStore } from "../../world/real/directory_store.ts";
+import { RealClock } from "../../world/real/mod.ts";
+import { SimBucket } from "../sim/world/sim_bucket.ts";
 import { startTestNode } from "./test_node.ts";
 
 /**
@@ -16,16 +17,10 @@ import { startTestNode } from "./test_node.ts";
 export async function allMetrics(): Promise<
   { metrics: MetricDescription[]; limits: readonly LimitReport[] }
 > {
-  const folder = await Deno.makeTempDir();
-  try {
-    await using started = await startTestNode(
-      {},
-      { objectStore: new DirectoryStore(folder) },
-    );
-    const registry = started.node.metrics;
-    registry.register({ metrics: processMetrics(() => null) });
-    return { metrics: registry.describe(), limits: await registry.limits() };
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
+  // A stop doesn't wait for bucket writes, so a directory couldn't be removed after it.
+  const objectStore = new SimBucket({ clock: new RealClock() }).store();
+  await using started = await startTestNode({}, { objectStore });
+  const registry = started.node.metrics;
+  registry.register({ metrics: processMetrics(() => null) });
+  return { metrics: registry.describe(), limits: await registry.limits() };
 }
