@@ -222,7 +222,7 @@ interface Routing {
  * added in between, hashing gives another result. So for each recent earlier partition count, this
  * function computes the routing, and asks those partitions whether they have stored the request. If
  * none has, it uses the current count. The leaders that were asked refuse a first attempt that is
- * still on its way (`validatePartitionCount()`).
+ * still in flight (`validatePartitionCount()`).
  */
 async function routingOf(
   deps: AppendDeps,
