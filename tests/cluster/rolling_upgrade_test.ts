@@ -64,12 +64,23 @@ testWithLastRelease(
             assert.deepEqual(await sendOnce(), await sendOnce());
           }
         };
+        // The client would hide a node's refusal by retrying on another node.
+        using https = Deno.createHttpClient({ caCerts: [access.tls.authority] });
+        const sendTo = (address: string, key: string) =>
+          until(`${address} stores an idempotency key`, async () => {
+            const request = { method: "POST", headers: { "idempotency-key": key }, body: "x" };
+            const url = `https://${address}/v1/topics/grown/messages`;
+            const response = await fetch(url, { ...request, client: https });
+            assert.equal(response.status, 200, await response.text());
+            return true;
+          });
         const roll = async () => {
           for (const node of running.nodes) {
             await install(node, WORKING_TREE);
             await running.restart();
             const goal = count + 20;
             await until("the client makes progress", () => count >= goal);
+            for (const key of "abcdef") await sendTo(node.clientAddress, `${key} ${goal}`);
           }
         };
         await Promise.all([write(), roll().finally(() => isDone = true)]);
